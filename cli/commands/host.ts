@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { taskLabel } from '../../src/app/model/workflow/task-label.js'
+import { taskLabel } from '../../src/app/model/workflow/api/task-label.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'

@@ -2,7 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import type { RunStatus } from '../../src/app/index.js'
-import { parseLabels } from '../../src/app/model/workflow/labels.js'
+import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
 import { RUN_STATUSES } from '../../src/app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { parseLabels } from '../../src/app/model/workflow/labels.js'
-import { taskLabel } from '../../src/app/model/workflow/task-label.js'
+import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
+import { taskLabel } from '../../src/app/model/workflow/api/task-label.js'
 import { readHosts, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/runtime/storage/inspect/runs.js'
 import type { Holdfast } from '../../src/client/index.js'

@@ -91,20 +91,14 @@ export type {
   Ref,
   StepBuilder,
   WaitForSignalOptions,
-} from './model/workflow/builder-types.js'
-export { graph } from './model/workflow/definition.js'
-export { toMermaid } from './model/workflow/diagram.js'
-export { type Fn, type FnOptions, fn } from './model/workflow/fn.js'
-export { CancelledError } from './model/workflow/functions/cancelled-error.js'
-export { StepFailedError } from './model/workflow/functions/step-failed-error.js'
+} from './model/workflow/api/builder-types.js'
 export type {
   Step,
   StepOptions,
   TransactionStepOptions,
   WorkflowContext,
   WorkflowOptions,
-} from './model/workflow/functions/types.js'
-export { workflow } from './model/workflow/functions/workflow.js'
+} from './model/workflow/api/function-types.js'
 export type {
   InvokeOptions,
   OutputEvent,
@@ -118,9 +112,9 @@ export type {
   StartOptions,
   UpdateOptions,
   WorkflowClient,
-} from './model/workflow/run-types.js'
-export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/task.js'
-export type { Task, TaskContext, TaskOptions } from './model/workflow/task-types.js'
+} from './model/workflow/api/run-types.js'
+export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/api/task.js'
+export type { Task, TaskContext, TaskOptions } from './model/workflow/api/task-types.js'
 export type {
   AnyPublished,
   AnySignals,
@@ -148,7 +142,13 @@ export type {
   TaskStatus,
   UpdateSchemas,
   Workflow,
-} from './model/workflow/types.js'
+} from './model/workflow/api/types.js'
+export { graph } from './model/workflow/definitions/definition.js'
+export { type Fn, type FnOptions, fn } from './model/workflow/definitions/fn.js'
+export { workflow } from './model/workflow/definitions/workflow.js'
+export { CancelledError } from './model/workflow/errors/cancelled-error.js'
+export { StepFailedError } from './model/workflow/errors/step-failed-error.js'
+export { toMermaid } from './model/workflow/graphs/diagram.js'
 export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'
 export { type AppConfig, defineApp } from './process/define-app.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'

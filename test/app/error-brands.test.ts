@@ -4,8 +4,8 @@ import { HoldfastError } from '../../src/client/index.js'
 
 const CLASSES = [
   { type: RejectedError, path: 'app/model/entity/outcome' },
-  { type: NonRetryableError, path: 'app/model/workflow/task' },
-  { type: SkipBranch, path: 'app/model/workflow/task' },
+  { type: NonRetryableError, path: 'app/model/workflow/api/task' },
+  { type: SkipBranch, path: 'app/model/workflow/api/task' },
   { type: HoldfastError, path: 'common/base/errors' },
 ]
 

@@ -13,7 +13,7 @@ import {
   task,
   workflow,
 } from '../../src/app/index.js'
-import { workflowOf } from '../../src/app/model/workflow/definition.js'
+import { workflowOf } from '../../src/app/model/workflow/definitions/definition.js'
 import { connect } from '../../src/browser/index.js'
 import { useView } from '../../src/browser/react.js'
 import { table } from '../../src/client/tables/index.js'

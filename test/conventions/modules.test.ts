@@ -141,6 +141,18 @@ describe('imports between folders', () => {
 const LEVELS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/store/replicas': [['base'], ['replica'], ['node'], ['requests', 'background'], ['loop']],
   'src/app': [['model'], ['runtime'], ['http'], ['process'], ['index.ts', 'raw.d.ts']],
+  'src/app/model/workflow': [
+    ['api'],
+    ['errors', 'rows'],
+    ['graphs'],
+    ['state'],
+    ['steps'],
+    ['reducers'],
+    ['effects', 'views'],
+    ['jobs'],
+    ['commands'],
+    ['definitions'],
+  ],
   'src/app/runtime': [
     ['base'],
     ['routing'],

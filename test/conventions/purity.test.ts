@@ -27,7 +27,7 @@ const PORT_MODULES = [
 ]
 
 /** SHA-256 is a pure function, and reducers, which have no ports, need it. */
-const HASH_MODULE = 'src/app/model/workflow/digest.ts'
+const HASH_MODULE = 'src/app/model/workflow/state/digest.ts'
 
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {

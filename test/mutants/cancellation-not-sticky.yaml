@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/cancellation
   title: cannot go on by catching, and its refused steps are named everywhere
 edits:
-  - file: src/app/model/workflow/functions/advance.ts
+  - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
       && !node.spec.isNonCancellable)
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/versions
   title: uses the old workflow and task if both versions are hosted
 edits:
-  - file: src/app/model/workflow/definition.ts
+  - file: src/app/model/workflow/definitions/definition.ts
     text: |-
       pins.workflow === undefined ? newest : codeOf(pins.workflow)
     replacement: |-

@@ -4,6 +4,6 @@ killedBy:
   test: test/app/runtime/graphs/owner-faults
   title: a child outlives its retention until its parent has a host to report to
 edits:
-  - file: src/app/model/workflow/deletion.ts
+  - file: src/app/model/workflow/views/deletion.ts
     text: if (message !== undefined)
     replacement: if (message?.bytes === -1)

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/versions
   title: waits for a rollback if the deploy raises only the task
 edits:
-  - file: src/app/model/workflow/definition.ts
+  - file: src/app/model/workflow/definitions/definition.ts
     text: |-
       expectPinnedVersions(graph.nodes, pins, hosted.versions)
     replacement: |-

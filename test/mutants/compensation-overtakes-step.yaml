@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/sagas
   title: waits for a running task even if the run moves to a new owner
 edits:
-  - file: src/app/model/workflow/stop.ts
+  - file: src/app/model/workflow/reducers/stop.ts
     text: |-
       const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/lost-outcomes
   title: is stuck if it starts the branch and returns at once, with an array of promises that it has not awaited
 edits:
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
       if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
     replacement: |-

@@ -4,12 +4,12 @@ killedBy:
   test: test/app/runtime/workflows/fencing
   title: is fenced, while no job has reported, if it is not the first of its job
 edits:
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
       if (job.host !== report.host || job.serial !== report.serial) return 'fenced'
     replacement: |-
       if (job.host !== report.host || job.serial !== report.serial) return 'new'
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
       report.sequence === 1 && report.claimId === claimId && report.entries === entries ? 'new' : 'fenced'
     replacement: |-

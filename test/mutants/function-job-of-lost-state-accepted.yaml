@@ -4,6 +4,6 @@ killedBy:
   test: test/app/runtime/workflows/fencing
   title: is fenced, while no job has reported, if it was dispatched by another claim, from a state that may not have been committed
 edits:
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: report.claimId === claimId
     replacement: claimId !== null

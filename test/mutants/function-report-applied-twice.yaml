@@ -4,12 +4,12 @@ killedBy:
   test: test/app/runtime/workflows/fencing
   title: is repeated for any owner, once a job has reported, if it is the same
 edits:
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
       report.sequence > job.sequence
     replacement: |-
       report.sequence >= job.sequence
-  - file: src/app/model/workflow/functions/turns.ts
+  - file: src/app/model/workflow/jobs/turns.ts
     text: |-
       return needsFirstTurn(run.function)
     replacement: |-

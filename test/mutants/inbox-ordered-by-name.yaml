@@ -4,7 +4,7 @@ killedBy:
   simulation: functions
   seed: 1
 edits:
-  - file: src/app/model/workflow/functions/inbox.ts
+  - file: src/app/model/workflow/reducers/inbox.ts
     text: |-
       for (const signal of signals) {
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/sagas
   title: passes its rejection to w.catch
 edits:
-  - file: src/app/model/workflow/advance.ts
+  - file: src/app/model/workflow/reducers/advance.ts
     text: |-
       return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
     replacement: |-

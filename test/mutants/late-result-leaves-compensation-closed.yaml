@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/late-results
   title: reopens a run that has already compensated, until a retry
 edits:
-  - file: src/app/model/workflow/compensation.ts
+  - file: src/app/model/workflow/steps/compensation.ts
     text: |-
       node.missedLateResult = true
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/tasks
   title: do not deadlock steps that name them in opposite orders
 edits:
-  - file: src/app/model/workflow/permit-state.ts
+  - file: src/app/model/workflow/state/permit-state.ts
     text: |-
       isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1)
     replacement: |-

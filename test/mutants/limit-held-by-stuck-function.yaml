@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/functions
   title: is not held by a function that is stuck, and is acquired again after the repair
 edits:
-  - file: src/app/model/workflow/functions/advance.ts
+  - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
       if (isBroken(run)) holdBack
     replacement: |-

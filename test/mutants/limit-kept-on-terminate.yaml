@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/limits
   title: is released by a run that is terminated
 edits:
-  - file: src/app/model/workflow/permit-state.ts
+  - file: src/app/model/workflow/state/permit-state.ts
     text: |-
       if (number === undefined) return !isFinished(run.status)
     replacement: |-

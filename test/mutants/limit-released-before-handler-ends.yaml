@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/tasks
   title: is held by a cancelled attempt until its handler has ended
 edits:
-  - file: src/app/model/workflow/stop.ts
+  - file: src/app/model/workflow/reducers/stop.ts
     text: |-
       Boolean(run.permits?.length)
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/recovery
   title: has crashed tells the compensation of the running step that its outcome is unknown
 edits:
-  - file: src/app/model/workflow/compensation.ts
+  - file: src/app/model/workflow/steps/compensation.ts
     text: |-
       if (spec.type === 'task') return 'run'
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/inbox
   title: that answer a question cannot answer the next one
 edits:
-  - file: src/app/model/workflow/functions/signals.ts
+  - file: src/app/model/workflow/commands/function-signals.ts
     text: |-
       wait !== undefined && run.function.signals.every
     replacement: |-

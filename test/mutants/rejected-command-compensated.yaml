@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/sagas
   title: runs in reverse order, skips a rejected command, and makes the run stuck if it fails
 edits:
-  - file: src/app/model/workflow/compensation.ts
+  - file: src/app/model/workflow/steps/compensation.ts
     text: |-
       if (status === 'completed') return 'run'
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/signals
   title: stay unread if an earlier outcome makes the function return while they wait for a worker
 edits:
-  - file: src/app/model/workflow/functions/advance.ts
+  - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
       if (node.status === 'pending' || takesSignals(node))
     replacement: |-

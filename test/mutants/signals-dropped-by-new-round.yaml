@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/journal
   title: passes on the input and the unread signals
 edits:
-  - file: src/app/model/workflow/functions/reducers.ts
+  - file: src/app/model/workflow/reducers/function-reducers.ts
     text: |-
       state.entries = 0
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/changed-code
   title: applies to the next round of an open run
 edits:
-  - file: src/app/model/workflow/jobs.ts
+  - file: src/app/model/workflow/jobs/jobs.ts
     text: |-
       'running' && node.jobNumber === jobId
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/late-rounds
   title: a late result from an earlier round does not complete a step of the next one
 edits:
-  - file: src/app/model/workflow/functions/reducers.ts
+  - file: src/app/model/workflow/reducers/function-reducers.ts
     text: |-
       state.round++
     replacement: |-

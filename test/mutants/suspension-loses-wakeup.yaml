@@ -4,12 +4,12 @@ killedBy:
   test: test/app/runtime/workflows/starts
   title: a function can be started and signaled by an entity
 edits:
-  - file: src/app/model/workflow/functions/reports.ts
+  - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
       !hasWork(run)
     replacement: |-
       !hasWork(run) || run.function.ready.length > 0
-  - file: src/app/model/workflow/functions/reducers.ts
+  - file: src/app/model/workflow/reducers/function-reducers.ts
     text: |-
       setStatus(functionNodeOf(run), 'pending', at)
           advance(run, at)

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/limits
   title: is held from the first step to the end of the run, by a key from the input
 edits:
-  - file: src/app/model/workflow/advance.ts
+  - file: src/app/model/workflow/reducers/advance.ts
     text: |-
       if (missing > 0) return 'missing'
     replacement: |-

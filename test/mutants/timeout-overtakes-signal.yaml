@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/inbox
   title: are delivered before a timeout that is later than they are
 edits:
-  - file: src/app/model/workflow/functions/inbox.ts
+  - file: src/app/model/workflow/reducers/inbox.ts
     text: |-
       if (next !== undefined && next.signal.at
     replacement: |-

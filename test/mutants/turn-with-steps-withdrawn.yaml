@@ -9,7 +9,7 @@ edits:
       delivery.steps.length > 0 || delivery
     replacement: |-
       delivery
-  - file: src/app/model/workflow/functions/turn-reducer.ts
+  - file: src/app/model/workflow/reducers/turn-reducer.ts
     text: |-
       && askedForNothing &&
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/unknown-outcomes
   title: is not forgotten by the parent
 edits:
-  - file: src/app/model/workflow/outgoing.ts
+  - file: src/app/model/workflow/effects/outgoing.ts
     text: |-
       const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
     replacement: |-

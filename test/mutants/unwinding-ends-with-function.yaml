@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/cleanup
   title: finishes a cleanup of several steps in one branch, although another has already rejected the function
 edits:
-  - file: src/app/model/workflow/functions/advance.ts
+  - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
       indexOf(run).total('comingOutcomes') > 0
     replacement: |-

@@ -10,9 +10,9 @@ import type { Entity, LiveTypes } from '../model/entity/types.js'
 import { expectExposable } from '../model/entity/view.js'
 import { expectPriority } from '../model/limit/priority.js'
 import type { Priority } from '../model/limit/types.js'
-import { workflowOf } from '../model/workflow/definition.js'
-import { expectIdReuse } from '../model/workflow/start-options.js'
-import type { IdReuse, Labels, SentUpdatePart, UpdatePart, Workflow } from '../model/workflow/types.js'
+import { expectIdReuse } from '../model/workflow/api/start-options.js'
+import type { IdReuse, Labels, SentUpdatePart, UpdatePart, Workflow } from '../model/workflow/api/types.js'
+import { workflowOf } from '../model/workflow/definitions/definition.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =

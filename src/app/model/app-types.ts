@@ -4,8 +4,8 @@ import type { Indexed, IndexRow, IndexValues } from './entity/indexes/types.js'
 import type { Arguments, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
 import type { IndexHandle } from './index-types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from './schedule/types.js'
-import type { WorkflowClient } from './workflow/run-types.js'
-import type { AnyTask, Workflow } from './workflow/types.js'
+import type { WorkflowClient } from './workflow/api/run-types.js'
+import type { AnyTask, Workflow } from './workflow/api/types.js'
 
 /** Lists the code of an app. Every list is empty by default. */
 export interface AppDefinitions {

@@ -3,7 +3,7 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { inspect } from 'node:util'
 import { processWide } from '../../common/base/process-wide.js'
-import type { AsyncContext } from '../model/workflow/task.js'
+import type { AsyncContext } from '../model/workflow/api/task.js'
 import type { HandlerScope } from '../runtime/base/ports.js'
 
 /** The context in which this package was imported, which is before any request. */

@@ -2,9 +2,9 @@
 
 import { hostLabel } from '../../app/model/entity/host-name.js'
 import type { Commit, HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
-import { isFinished } from '../../app/model/workflow/run.js'
-import { taskLabel } from '../../app/model/workflow/task-label.js'
-import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/types.js'
+import { taskLabel } from '../../app/model/workflow/api/task-label.js'
+import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
+import { isFinished } from '../../app/model/workflow/state/run.js'
 import { timerLabel } from '../../app/runtime/storage/inspect/failures.js'
 import { valueToJson } from '../../client/data/value-json.js'
 import { formatDuration } from '../../common/base/duration.js'

@@ -1,5 +1,5 @@
-import { COLORS, colorOf, doesWork, edgesOf, nodesOf, statusOf } from '../../app/model/workflow/diagram.js'
-import type { GraphNode, RunGraph } from '../../app/model/workflow/types.js'
+import type { GraphNode, RunGraph } from '../../app/model/workflow/api/types.js'
+import { COLORS, colorOf, doesWork, edgesOf, nodesOf, statusOf } from '../../app/model/workflow/graphs/diagram.js'
 import { html } from './html.js'
 
 const BOX = { height: 46, padding: 28, character: 7.9 }

@@ -1,6 +1,6 @@
 /** The page frame and HTML components shared by all console pages. */
 
-import { describeLargeValue, isLargeValue } from '../../app/model/workflow/large-values.js'
+import { describeLargeValue, isLargeValue } from '../../app/model/workflow/rows/large-values.js'
 import { valueToJson } from '../../client/data/value-json.js'
 import { type Content, Html, html } from './html.js'
 

@@ -1,5 +1,5 @@
-import { isFinished } from '../../app/model/workflow/run.js'
-import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/types.js'
+import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
+import { isFinished } from '../../app/model/workflow/state/run.js'
 import { describeAttempt } from './commit-text.js'
 import { type Html, html } from './html.js'
 import { badge, duration, toneOf } from './layout.js'

@@ -1,6 +1,6 @@
 import type { RowKey } from '../../../src/app/model/entity/rows.js'
 import { decode } from '../../../src/app/model/entity/values.js'
-import type { JournalEntry, StoredOutcome, StoredTurn } from '../../../src/app/model/workflow/functions/journal.js'
+import type { JournalEntry, StoredOutcome, StoredTurn } from '../../../src/app/model/workflow/rows/journal.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'

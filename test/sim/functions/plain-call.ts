@@ -1,9 +1,9 @@
 /** The state of one call of the oracle: its open steps, and what it expects of the run. */
 import { isDeepStrictEqual } from 'node:util'
 import { CancelledError } from '../../../src/app/index.js'
-import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
-import { rejectionOf } from '../../../src/app/model/workflow/functions/step-failed-error.js'
-import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
+import { rejectionOf } from '../../../src/app/model/workflow/errors/step-failed-error.js'
+import type { StoredOutcome } from '../../../src/app/model/workflow/rows/journal.js'
+import { isLargeValue } from '../../../src/app/model/workflow/rows/large-values.js'
 import { hashOf } from '../../../src/app/runtime/worker/functions/value-hash.js'
 import { type Input, paddedReceiptOf, type Receipt, type Request } from './interpreter.js'
 import type { IndexedTurn } from './journals.js'

@@ -1,5 +1,5 @@
 import { messageOf } from '../../../src/app/model/entity/outcome.js'
-import { tasksIn } from '../../../src/app/model/workflow/task.js'
+import { tasksIn } from '../../../src/app/model/workflow/api/task.js'
 import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import { retryTransient } from '../../../src/app/runtime/base/timing.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'

@@ -1,6 +1,7 @@
 /** Applies the catch-up and overlap policies. Every due occurrence is skipped, or queued and started from the queue. */
 import { HandlerContext } from '../entity/context.js'
-import { CHILD_ID_PREFIX, startChildMessage } from '../workflow/child-protocol.js'
+import { CHILD_ID_PREFIX } from '../workflow/graphs/graph.js'
+import { startChildMessage } from '../workflow/state/child-protocol.js'
 import { nextTimeOf } from './cron.js'
 import { QUEUED_MAX, RUNNING_MAX, requireSchedule, type SchedulerContext } from './state.js'
 import type { Occurrence, ScheduledRun } from './types.js'

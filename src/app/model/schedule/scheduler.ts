@@ -3,8 +3,8 @@ import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/outcome.js'
 import type { PendingMessage } from '../entity/rows.js'
-import type { ChildOutcome } from '../workflow/child-protocol.js'
-import type { RunStatus } from '../workflow/types.js'
+import type { RunStatus } from '../workflow/api/types.js'
+import type { ChildOutcome } from '../workflow/state/child-protocol.js'
 import { onDue, overlapProblem, planFromNow, skip, startQueued, startRun } from './occurrences.js'
 import {
   ERROR_LENGTH_MAX,

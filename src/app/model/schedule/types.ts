@@ -1,5 +1,5 @@
 import type { Priority } from '../limit/types.js'
-import type { Labels, RunStatus } from '../workflow/types.js'
+import type { Labels, RunStatus } from '../workflow/api/types.js'
 
 /** The options of {@link schedule}. */
 export interface ScheduleOptions {

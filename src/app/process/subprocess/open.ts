@@ -4,7 +4,7 @@ import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { maskedTexts } from '../../model/entity/masking.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import { tasksIn } from '../../model/workflow/task.js'
+import { tasksIn } from '../../model/workflow/api/task.js'
 import { SubprocessPool } from './pool.js'
 import { IS_SUBPROCESS, type LoadRequest } from './protocol.js'
 

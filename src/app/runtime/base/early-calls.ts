@@ -4,7 +4,7 @@
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
-import { ABSENT } from '../../model/workflow/listing.js'
+import { ABSENT } from '../../model/workflow/views/listing.js'
 import { type Failure, unavailable } from './messages.js'
 
 /** Long enough for the sender's shard to fail over, and shorter than the default timeout of a call. */

@@ -1,7 +1,8 @@
 /** The port through which a worker runs attempts in other processes. */
-import type { StepKeys } from '../../model/workflow/causes.js'
-import type { TaskDefinition } from '../../model/workflow/task.js'
-import type { TaskContext } from '../../model/workflow/task-types.js'
+
+import type { TaskDefinition } from '../../model/workflow/api/task.js'
+import type { TaskContext } from '../../model/workflow/api/task-types.js'
+import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 export interface IsolatedAttempt {
   readonly task: TaskDefinition

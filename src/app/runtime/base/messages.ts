@@ -9,11 +9,11 @@ import { messageOf } from '../../model/entity/outcome.js'
 import type { RestoreRules } from '../../model/entity/restore.js'
 import type { ViewInvocation } from '../../model/entity/view.js'
 import type { ExpectedRun, Visitor } from '../../model/entity/visitor.js'
-import type { StepKeys } from '../../model/workflow/causes.js'
-import type { JobId } from '../../model/workflow/jobs.js'
-import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
-import type { Position } from '../../model/workflow/output-rows.js'
-import type { RunStatus } from '../../model/workflow/types.js'
+import type { RunStatus } from '../../model/workflow/api/types.js'
+import type { JobId } from '../../model/workflow/jobs/jobs.js'
+import type { LargeValue, ValueKey } from '../../model/workflow/rows/large-values.js'
+import type { Position } from '../../model/workflow/rows/output-rows.js'
+import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 /** In every version, `hello`, pings, request ids and failure replies keep their form, so that a refusal is understood. */
 export const HOST_PROTOCOL_VERSION = 5

@@ -2,9 +2,9 @@
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
 import { decodeArguments } from '../../model/entity/values.js'
-import { allowsReuse } from '../../model/workflow/id-reuse.js'
-import { isFinished, type RunEntityState, type RunState } from '../../model/workflow/run.js'
-import type { IdReuse } from '../../model/workflow/types.js'
+import type { IdReuse } from '../../model/workflow/api/types.js'
+import { allowsReuse } from '../../model/workflow/commands/id-reuse.js'
+import { isFinished, type RunEntityState, type RunState } from '../../model/workflow/state/run.js'
 import { START_WAIT_MS } from './early-calls.js'
 import { type Failure, unavailable } from './messages.js'
 

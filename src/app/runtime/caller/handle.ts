@@ -12,7 +12,7 @@ import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/defin
 import type { AppLimits } from '../../model/entity/limits.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values.js'
 import type { Visitor } from '../../model/entity/visitor.js'
-import type { StepKeys } from '../../model/workflow/causes.js'
+import type { StepKeys } from '../../model/workflow/state/causes.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 

@@ -3,9 +3,14 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isEqualValue } from '../../model/entity/equality.js'
 import { decode } from '../../model/entity/values.js'
-import { hashOfBytes } from '../../model/workflow/digest.js'
-import { encodeRunValue, INLINE_INPUT_BYTES_MAX, INPUT_SCOPE, isLargeValue } from '../../model/workflow/large-values.js'
-import { VALUES_BYTES_MAX } from '../../model/workflow/run.js'
+import {
+  encodeRunValue,
+  INLINE_INPUT_BYTES_MAX,
+  INPUT_SCOPE,
+  isLargeValue,
+} from '../../model/workflow/rows/large-values.js'
+import { hashOfBytes } from '../../model/workflow/state/digest.js'
+import { VALUES_BYTES_MAX } from '../../model/workflow/state/run.js'
 import type { ResultChunk, RunAddress } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
 import { type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'

@@ -1,5 +1,7 @@
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { OutputEvent, OutputOptions } from '../../model/workflow/api/run-types.js'
+import type { RunStatus } from '../../model/workflow/api/types.js'
 import {
   comparePositions,
   decodeChunks,
@@ -8,9 +10,7 @@ import {
   type Position,
   type Segment,
   STREAM_START,
-} from '../../model/workflow/output-rows.js'
-import type { OutputEvent, OutputOptions } from '../../model/workflow/run-types.js'
-import type { RunStatus } from '../../model/workflow/types.js'
+} from '../../model/workflow/rows/output-rows.js'
 import type { OutputPage, OutputRequest, RunAddress } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, requireEntityType } from './built-in.js'

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../common/base/ports.js'
-import type { RunGraph } from '../../model/workflow/types.js'
+import type { RunGraph } from '../../model/workflow/api/types.js'
 
 /** The caller's own timeout has passed already, and the store may be the reason. */
 const READ_TIMEOUT_MS = 500

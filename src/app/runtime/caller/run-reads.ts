@@ -3,7 +3,7 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectName } from '../../model/entity/definition.js'
-import type { PublishedReply } from '../../model/workflow/functions/reads.js'
+import type { PublishedReply } from '../../model/workflow/views/function-views.js'
 import type { RunAddress } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import type { AppContext } from './built-in.js'

@@ -14,13 +14,6 @@ import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
 import type { ExpectedRun } from '../../model/entity/visitor.js'
 import { expectPriority } from '../../model/limit/priority.js'
-import { runReplaced } from '../../model/workflow/commands.js'
-import { workflowOf } from '../../model/workflow/definition.js'
-import type { PublishedReply } from '../../model/workflow/functions/reads.js'
-import { isStalePlan } from '../../model/workflow/functions/restart.js'
-import { checkGraph } from '../../model/workflow/graph.js'
-import { isExpectedRun } from '../../model/workflow/owner.js'
-import { hasResult, isFinished, type RunState } from '../../model/workflow/run.js'
 import type {
   InvokeOptions,
   OutputEvent,
@@ -31,9 +24,16 @@ import type {
   SignalOptions,
   StartOptions,
   UpdateOptions,
-} from '../../model/workflow/run-types.js'
-import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/start-options.js'
-import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/types.js'
+} from '../../model/workflow/api/run-types.js'
+import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/api/start-options.js'
+import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/api/types.js'
+import { isExpectedRun } from '../../model/workflow/commands/owner.js'
+import { isStalePlan } from '../../model/workflow/commands/restart.js'
+import { workflowOf } from '../../model/workflow/definitions/definition.js'
+import { checkGraph } from '../../model/workflow/graphs/graph.js'
+import { runReplaced } from '../../model/workflow/reducers/context.js'
+import { hasResult, isFinished, type RunState } from '../../model/workflow/state/run.js'
+import type { PublishedReply } from '../../model/workflow/views/function-views.js'
 import type { RunAddress } from '../base/messages.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'

@@ -1,5 +1,5 @@
 import type { RowKey } from '../../model/entity/rows.js'
-import { nodesOf, type RunState } from '../../model/workflow/run.js'
+import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
 
 type IntentRow = readonly [startedAt: number, node: number, kind: 'intent' | 'result']
 

@@ -1,7 +1,7 @@
 import type { RowKey } from '../../model/entity/rows.js'
-import type { JournalEntry } from '../../model/workflow/functions/journal.js'
-import type { RunEntityState } from '../../model/workflow/run.js'
-import { isFinished, nodesOf } from '../../model/workflow/run.js'
+import type { JournalEntry } from '../../model/workflow/rows/journal.js'
+import type { RunEntityState } from '../../model/workflow/state/run.js'
+import { isFinished, nodesOf } from '../../model/workflow/state/run.js'
 
 /** The rows of one round of one run. */
 interface StoredRound {

@@ -1,7 +1,7 @@
-import { isEdge } from '../../model/workflow/graph.js'
-import { isLargeValue, isUnderSameRoot, scopeOf, type ValueKey } from '../../model/workflow/large-values.js'
-import { nodesOf, type RunState } from '../../model/workflow/run.js'
-import { childrenOf } from '../../model/workflow/steps/status.js'
+import { isEdge } from '../../model/workflow/graphs/graph.js'
+import { isLargeValue, isUnderSameRoot, scopeOf, type ValueKey } from '../../model/workflow/rows/large-values.js'
+import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
+import { childrenOf } from '../../model/workflow/state/status.js'
 import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/liveness.js'
 import { ValueStorage } from '../storage/values/storage.js'
 

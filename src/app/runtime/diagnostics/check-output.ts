@@ -4,8 +4,8 @@ import {
   lastPositionOf,
   type Position,
   segmentsOf,
-} from '../../model/workflow/output-rows.js'
-import type { RunState } from '../../model/workflow/run.js'
+} from '../../model/workflow/rows/output-rows.js'
+import type { RunState } from '../../model/workflow/state/run.js'
 
 /** Verifies the output rows of one shard. They arrive in descending key order, before the logs of their runs. */
 export class OutputCheck {

@@ -3,8 +3,8 @@ import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
 import { skipOtherFormat } from '../../model/entity/run-format.js'
-import { genericWorkflow } from '../../model/workflow/definition.js'
-import { nextSender } from '../../model/workflow/outgoing.js'
+import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
+import { nextSender } from '../../model/workflow/effects/outgoing.js'
 import {
   actionsOf,
   hasOutcome,
@@ -12,9 +12,9 @@ import {
   nodesOf,
   type RunEntityState,
   type RunState,
-} from '../../model/workflow/run.js'
+} from '../../model/workflow/state/run.js'
+import { childrenOf } from '../../model/workflow/state/status.js'
 import { childId } from '../../model/workflow/steps/children.js'
-import { childrenOf } from '../../model/workflow/steps/status.js'
 import { readEntity } from '../base/log.js'
 
 /** A run with its outbox. `name` is `workflow/id`. */

@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../../client/types.js'
 import { keys, type RowKey } from '../../model/entity/rows.js'
-import type { RunSummary } from '../../model/workflow/run-types.js'
+import type { RunSummary } from '../../model/workflow/api/run-types.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
 import { compareRuns, decodeIndexEntry } from '../storage/inspect/run-index.js'
 import { OPEN_STATUSES } from '../storage/inspect/runs.js'

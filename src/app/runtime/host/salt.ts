@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import { keys } from '../../model/entity/rows.js'
-import { digest } from '../../model/workflow/digest.js'
+import { digest } from '../../model/workflow/state/digest.js'
 import type { AppPorts } from '../base/ports.js'
 
 /**

@@ -9,7 +9,7 @@ import {
   type RowKey,
 } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
-import { describeFailure, failureLines } from '../../model/workflow/failure.js'
+import { describeFailure, failureLines } from '../../model/workflow/errors/failure.js'
 import type { ShardServices } from './services.js'
 
 /** A younger message is probably just waiting for its receiver to start or move. */

@@ -5,7 +5,7 @@ import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
 import { decodeArguments, encode } from '../../model/entity/values.js'
-import type { RunOptions } from '../../model/workflow/types.js'
+import type { RunOptions } from '../../model/workflow/api/types.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { withHashedId } from './erasure/tombstones.js'
 

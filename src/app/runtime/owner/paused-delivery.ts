@@ -1,6 +1,6 @@
 import type { EntityMachine } from '../../model/entity/machine.js'
 import type { PendingMessage } from '../../model/entity/rows.js'
-import { isFinished } from '../../model/workflow/run.js'
+import { isFinished } from '../../model/workflow/state/run.js'
 import type { Registry } from '../routing/registry.js'
 
 /**

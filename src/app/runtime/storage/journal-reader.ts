@@ -3,6 +3,7 @@
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { entityName, type RowKey } from '../../model/entity/rows.js'
+import type { StepError } from '../../model/workflow/api/types.js'
 import {
   isWithdrawal,
   type JournalEntry,
@@ -10,8 +11,7 @@ import {
   journalKeys,
   type StoredOutcome,
   type StoredTurn,
-} from '../../model/workflow/functions/journal.js'
-import type { StepError } from '../../model/workflow/types.js'
+} from '../../model/workflow/rows/journal.js'
 
 /** The number of spilled values that are read concurrently. */
 const VALUE_READS_MAX = 32

@@ -2,7 +2,7 @@ import type { Handler } from '../../model/entity/definition.js'
 import { hasChangedSharedObject } from '../../model/entity/isolation/shared-objects.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { decodeArguments } from '../../model/entity/values.js'
-import type { TaskContext } from '../../model/workflow/task-types.js'
+import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import { UnstorableResultError } from '../base/isolation.js'
 
 const reportedResults = new WeakSet<object>()

@@ -7,11 +7,6 @@ import type { Logger, LogLevel } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { decodeArguments } from '../../model/entity/values.js'
-import type { StepKeys } from '../../model/workflow/causes.js'
-import { describeFailure } from '../../model/workflow/failure.js'
-import type { JobOutcome, JobReport, LateResult } from '../../model/workflow/jobs.js'
-import { encodedResultOf } from '../../model/workflow/results.js'
-import type { Progress, SizedValue } from '../../model/workflow/steps/node.js'
 import {
   DEFERRALS_MAX,
   NonRetryableError,
@@ -19,8 +14,13 @@ import {
   retryDelayMs,
   SkipBranch,
   type TaskDefinition,
-} from '../../model/workflow/task.js'
-import type { TaskContext } from '../../model/workflow/task-types.js'
+} from '../../model/workflow/api/task.js'
+import type { TaskContext } from '../../model/workflow/api/task-types.js'
+import { encodedResultOf } from '../../model/workflow/effects/results.js'
+import { describeFailure } from '../../model/workflow/errors/failure.js'
+import type { JobOutcome, JobReport, LateResult } from '../../model/workflow/jobs/jobs.js'
+import type { StepKeys } from '../../model/workflow/state/causes.js'
+import type { Progress, SizedValue } from '../../model/workflow/state/node.js'
 import { callHandler, logUnhandledRejection } from '../base/call-handler.js'
 import { type TaskIsolation, UnstorableResultError } from '../base/isolation.js'
 import { logFieldsOf } from '../base/log-fields.js'

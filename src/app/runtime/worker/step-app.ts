@@ -1,5 +1,5 @@
 import type { App } from '../../model/app-types.js'
-import type { StepKeys } from '../../model/workflow/causes.js'
+import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 interface InternalHandle {
   withOptions(options: { readonly stepKeys: StepKeys }): unknown

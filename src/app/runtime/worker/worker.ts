@@ -3,8 +3,8 @@ import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'
 import type { HeartbeatRow } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
-import type { JobOutcome } from '../../model/workflow/jobs.js'
-import { concurrencyOf, type TaskDefinition } from '../../model/workflow/task.js'
+import { concurrencyOf, type TaskDefinition } from '../../model/workflow/api/task.js'
+import type { JobOutcome } from '../../model/workflow/jobs/jobs.js'
 import {
   DONE,
   type Job,

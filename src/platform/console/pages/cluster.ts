@@ -1,5 +1,5 @@
 import { RejectedError } from '../../../app/model/entity/outcome.js'
-import { taskLabel } from '../../../app/model/workflow/task-label.js'
+import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import type { NodeReport, RangeReport } from '../../../client/status.js'
 import { charts, nodeCharts } from '../charts.js'

@@ -3,7 +3,7 @@
 import { parseArguments } from '../../../app/http/request.js'
 import { RESERVED_NAMES } from '../../../app/model/entity/definition.js'
 import { expectPriority } from '../../../app/model/limit/priority.js'
-import type { IdReuse, StartSignal } from '../../../app/model/workflow/types.js'
+import type { IdReuse, StartSignal } from '../../../app/model/workflow/api/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { type Content, type Html, html } from '../html.js'
 import { link, PATHS, type Page, urlOf, value } from '../layout.js'

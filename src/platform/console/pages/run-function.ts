@@ -1,7 +1,7 @@
 /** The parts of a run's page that only a workflow function has. */
 import { randomUUID } from 'node:crypto'
-import { isFinished } from '../../../app/model/workflow/run.js'
-import type { GraphNode, RunGraph } from '../../../app/model/workflow/types.js'
+import type { GraphNode, RunGraph } from '../../../app/model/workflow/api/types.js'
+import { isFinished } from '../../../app/model/workflow/state/run.js'
 import { PAGE_STEPS, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { parseDivergence } from '../../../app/runtime/worker/functions/divergence.js'
 import { signalNameOf } from '../commit-text.js'

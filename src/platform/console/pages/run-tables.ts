@@ -1,6 +1,7 @@
 /** The tables of steps and of history events on the page of a run. */
-import { failureLines } from '../../../app/model/workflow/failure.js'
-import type { ChildRuns, GraphNode, HistoryEvent, TaskFailure } from '../../../app/model/workflow/types.js'
+
+import type { ChildRuns, GraphNode, HistoryEvent, TaskFailure } from '../../../app/model/workflow/api/types.js'
+import { failureLines } from '../../../app/model/workflow/errors/failure.js'
 import { changesOf, describeAttempt, dueText, stepKindOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'

@@ -1,8 +1,8 @@
 /** The table of runs, in which each child is nested under its parent. */
 import { RejectedError } from '../../../app/model/entity/outcome.js'
 import { type EntityKey, keys, type RowKey, type ShardKey, shardNumber } from '../../../app/model/entity/rows.js'
-import { CHILD_ID_PREFIX } from '../../../app/model/workflow/child-protocol.js'
-import type { RunGraph } from '../../../app/model/workflow/types.js'
+import type { RunGraph } from '../../../app/model/workflow/api/types.js'
+import { CHILD_ID_PREFIX } from '../../../app/model/workflow/graphs/graph.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../../app/runtime/storage/inspect/lists.js'
 import { readGraph, readHistory, readOpenGraph } from '../../../app/runtime/storage/inspect/runs.js'
 import { type Content, html } from '../html.js'

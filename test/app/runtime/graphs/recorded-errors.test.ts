@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { consumer, entity, fn, graph, task } from '../../../../src/app/index.js'
 import { messageOf } from '../../../../src/app/model/entity/outcome.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
-import { describeFailure, failureLines } from '../../../../src/app/model/workflow/failure.js'
+import { describeFailure, failureLines } from '../../../../src/app/model/workflow/errors/failure.js'
 import { packError, unpackError } from '../../../../src/app/process/subprocess/protocol.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 

@@ -11,7 +11,7 @@ import {
   task,
   toMermaid,
 } from '../../../../src/app/index.js'
-import { checkGraph, type NodeSpec } from '../../../../src/app/model/workflow/graph.js'
+import { checkGraph, type NodeSpec } from '../../../../src/app/model/workflow/graphs/graph.js'
 import { toSvg } from '../../../../src/platform/console/drawing.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'

@@ -9,7 +9,7 @@ import {
   type Run,
   task,
 } from '../../../../src/app/index.js'
-import type { CompensationOptions } from '../../../../src/app/model/workflow/builder-types.js'
+import type { CompensationOptions } from '../../../../src/app/model/workflow/api/builder-types.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 

@@ -7,7 +7,7 @@ import {
   type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
-import { journalToJson } from '../../../../src/app/model/workflow/functions/journal-file.js'
+import { journalToJson } from '../../../../src/app/model/workflow/rows/journal-file.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { withHost } from './fixtures.js'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { graph, limit, NonRetryableError, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { NodeIndex } from '../../../../src/app/model/workflow/node-index.js'
+import { NodeIndex } from '../../../../src/app/model/workflow/state/node-index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { PRODUCTION, Wallet, withHost } from './fixtures.js'

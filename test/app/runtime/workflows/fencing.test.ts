@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { workflow } from '../../../../src/app/index.js'
-import { workflowOf } from '../../../../src/app/model/workflow/definition.js'
-import type { FunctionReport } from '../../../../src/app/model/workflow/functions/protocol.js'
-import { classifyReport } from '../../../../src/app/model/workflow/functions/reports.js'
-import { reducers } from '../../../../src/app/model/workflow/reducers.js'
-import type { RunEntityState } from '../../../../src/app/model/workflow/run.js'
+import { workflowOf } from '../../../../src/app/model/workflow/definitions/definition.js'
+import type { FunctionReport } from '../../../../src/app/model/workflow/jobs/function-protocol.js'
+import { classifyReport } from '../../../../src/app/model/workflow/jobs/function-reports.js'
+import { reducers } from '../../../../src/app/model/workflow/reducers/reducers.js'
+import type { RunEntityState } from '../../../../src/app/model/workflow/state/run.js'
 
 const jobId = { startedAt: 5, node: 0, jobNumber: 1, execution: 0 }
 const sender = { host: 'a', serial: 1, sequence: 1 }

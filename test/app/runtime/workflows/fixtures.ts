@@ -1,7 +1,7 @@
 import { entity, RejectedError, type Run, type RunGraph } from '../../../../src/app/index.js'
 import { TASK_BRAND } from '../../../../src/app/model/entity/definition.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
-import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/task.js'
+import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/api/task.js'
 import { toLeveledLogger } from '../../../../src/common/base/logger.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../../src/testing/index.js'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { workflow } from '../../../../src/app/index.js'
 import type { EntityKey } from '../../../../src/app/model/entity/rows.js'
-import { graphOf } from '../../../../src/app/model/workflow/run-views.js'
+import { graphOf } from '../../../../src/app/model/workflow/views/run-views.js'
 import { readRecentOutput } from '../../../../src/app/runtime/storage/inspect/output.js'
 import { readRun } from '../../../../src/app/runtime/storage/inspect/runs.js'
 import { readStepPage } from '../../../../src/app/runtime/storage/inspect/step-pages.js'

@@ -11,7 +11,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { setMaskedTexts } from '../../../../src/app/model/entity/masking.js'
-import { describeFailure } from '../../../../src/app/model/workflow/failure.js'
+import { describeFailure } from '../../../../src/app/model/workflow/errors/failure.js'
 import { packError, unpackError } from '../../../../src/app/process/subprocess/protocol.js'
 import { sweep } from '../../../support/sweep.js'
 import { graphWhen, hasStep, withHost } from './fixtures.js'

@@ -1,7 +1,7 @@
 import { type Run, type StepFailedError, workflow } from '../../../../src/app/index.js'
 import type { Handler } from '../../../../src/app/model/entity/definition.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { taskDefinitionOf } from '../../../../src/app/model/workflow/task.js'
+import { taskDefinitionOf } from '../../../../src/app/model/workflow/api/task.js'
 import type { Job } from '../../../../src/app/runtime/base/messages.js'
 import type { ExecutionHost } from '../../../../src/app/runtime/worker/execution.js'
 import { transactionTask } from '../../../../src/app/runtime/worker/functions/transaction-step.js'

@@ -1,14 +1,21 @@
 /** The transitions that all steps which do work share. */
 
-import { graphStepCauseOf } from '../causes.js'
-import { loseJob } from '../functions/state.js'
-import { setMayHaveStarted } from '../permit-state.js'
-import { asFunctionRun, asKind, isFunctionRun, LOSSES_UNTIL_SUSPECT, type RunState } from '../run.js'
-import { retryableItems } from '../stuck.js'
+import { graphStepCauseOf } from '../state/causes.js'
+import {
+  type ActionNode,
+  type ChildrenNode,
+  FUNCTION_NODE,
+  NO_VALUE,
+  type NodeState,
+  type SizedValue,
+} from '../state/node.js'
+import { setMayHaveStarted } from '../state/permit-state.js'
+import { asFunctionRun, asKind, isFunctionRun, LOSSES_UNTIL_SUSPECT, type RunState } from '../state/run.js'
+import { isInDoubt, isSettled, runsOnWorker, setStatus } from '../state/status.js'
 import { advanceChildren, countCompleted, finishChildren, forgetStuck, prepareChildren } from './children.js'
 import { type AttemptFailure, recordError } from './errors.js'
-import { type ActionNode, type ChildrenNode, FUNCTION_NODE, NO_VALUE, type NodeState, type SizedValue } from './node.js'
-import { isInDoubt, isSettled, runsOnWorker, setStatus } from './status.js'
+import { loseJob } from './function-steps.js'
+import { retryableItems } from './stuck.js'
 import { completeTransaction } from './transaction.js'
 
 const RESULT_IDS_MAX = 3

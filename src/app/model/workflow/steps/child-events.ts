@@ -1,9 +1,9 @@
 /** The events of the steps that start child runs. */
 
-import type { KeyOrigin, StuckReport } from '../child-protocol.js'
-import type { ValueKey } from '../large-values.js'
-import type { RunState } from '../run.js'
-import { storeReport } from '../stuck.js'
+import type { ValueKey } from '../rows/large-values.js'
+import type { KeyOrigin, StuckReport } from '../state/child-protocol.js'
+import type { ChildrenNode } from '../state/node.js'
+import type { RunState } from '../state/run.js'
 import type { NodeEvent, StepResult } from './action.js'
 import {
   addPage,
@@ -15,7 +15,7 @@ import {
   storeResult,
 } from './children.js'
 import { type AttemptFailure, recordError } from './errors.js'
-import type { ChildrenNode } from './node.js'
+import { storeReport } from './stuck.js'
 
 const REFUSAL_DELAY_MS = { min: 1_000, max: 300_000 }
 

@@ -1,14 +1,21 @@
 /** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
 
 import { encode } from '../../entity/values.js'
-import { CHILD_ID_PREFIX, type ChildTag, type KeyOrigin } from '../child-protocol.js'
-import { digest } from '../digest.js'
-import { CHILDREN_MAX } from '../graph.js'
-import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../large-values.js'
-import { actionAt, asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../run.js'
+import { CHILD_ID_PREFIX, CHILDREN_MAX } from '../graphs/graph.js'
+import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../rows/large-values.js'
+import type { ChildTag, KeyOrigin } from '../state/child-protocol.js'
+import { digest } from '../state/digest.js'
+import {
+  type Child,
+  type Children,
+  type ChildrenNode,
+  type NodeState,
+  noChildren,
+  type SizedValue,
+} from '../state/node.js'
+import { actionAt, asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../state/run.js'
+import { awaitsLastPage, setStatus, touch } from '../state/status.js'
 import { awaitDecision, recordError } from './errors.js'
-import { type Child, type Children, type ChildrenNode, type NodeState, noChildren, type SizedValue } from './node.js'
-import { awaitsLastPage, setStatus, touch } from './status.js'
 
 /** The lengths of the hashes in a child's id. A collision cannot mix up results, because a child rejects a second parent. */
 const ID_LENGTHS = { parent: 12, step: 16 }

@@ -1,13 +1,13 @@
 /** Stores why steps have failed, within the room that a run has for that. */
 
 import { encode } from '../../entity/values.js'
-import { shrinkFailure, toStepError } from '../failure.js'
-import { isFunctionStep } from '../node-groups.js'
-import { indexOf } from '../node-index.js'
-import { type RunState, undoneBy } from '../run.js'
-import type { StepError, TaskFailure } from '../types.js'
-import { type ActionNode, FUNCTION_NODE, type NodeState } from './node.js'
-import { setStatus, touch } from './status.js'
+import type { StepError, TaskFailure } from '../api/types.js'
+import { shrinkFailure, toStepError } from '../errors/failure.js'
+import { type ActionNode, FUNCTION_NODE, type NodeState } from '../state/node.js'
+import { isFunctionStep } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { type RunState, undoneBy } from '../state/run.js'
+import { setStatus, touch } from '../state/status.js'
 
 const ERRORS_LENGTH_MAX = 30_000
 const FAILURES_BYTES_MAX = 32 * 1024

@@ -1,11 +1,11 @@
 /** The transitions of steps that run on workers. jobs.ts turns the reports of workers into these events. */
 
-import { loseJob } from '../functions/state.js'
-import { setMayHaveStarted } from '../permit-state.js'
-import { isFunctionRun, type RunState } from '../run.js'
+import { FUNCTION_NODE, type SizedValue, type WorkerNode } from '../state/node.js'
+import { setMayHaveStarted } from '../state/permit-state.js'
+import { isFunctionRun, type RunState } from '../state/run.js'
+import { setStatus } from '../state/status.js'
 import type { AttemptInfo, NodeEvent } from './action.js'
-import { FUNCTION_NODE, type SizedValue, type WorkerNode } from './node.js'
-import { setStatus } from './status.js'
+import { loseJob } from './function-steps.js'
 
 type JobEvent = NodeEvent & AttemptInfo
 

@@ -1,5 +1,5 @@
-/** The transitions that transaction steps have besides those of jobs. See functions/intents.ts. */
-import type { TransactionNode } from './node.js'
+/** The transitions that transaction steps have besides those of jobs. See effects/intents.ts. */
+import type { TransactionNode } from '../state/node.js'
 
 export const transactionEvents = {
   /** No attempt so far has committed, and none of them can any more. */

@@ -1,10 +1,10 @@
-/** The transitions of the steps that only wait. functions/inbox.ts decides when those of a function end. */
+/** The transitions of the steps that only wait. reducers/inbox.ts decides when those of a function end. */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
-import { downstreamOf, type RunState, reopen } from '../run.js'
+import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from '../state/node.js'
+import { downstreamOf, type RunState, reopen } from '../state/run.js'
+import { runsOnWorker, setStatus } from '../state/status.js'
 import { type NodeEvent, resetAction } from './action.js'
-import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from './node.js'
-import { runsOnWorker, setStatus } from './status.js'
 
 export const waitEvents = {
   /** A graph's signal was sent. It stays pending until its inputs are ready, and until `dueAt` if that is set. */

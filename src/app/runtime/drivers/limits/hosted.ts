@@ -5,8 +5,8 @@ import type { AppLimits } from '../../../model/entity/limits.js'
 import { isLimit } from '../../../model/limit/limit.js'
 import { limiterDefinition } from '../../../model/limit/limiter.js'
 import { LIMITER, type LimitSettings, type LimitSpec } from '../../../model/limit/protocol.js'
-import { workflowOf } from '../../../model/workflow/definition.js'
-import { tasksIn } from '../../../model/workflow/task.js'
+import { tasksIn } from '../../../model/workflow/api/task.js'
+import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 
 /**
  * Adds the limiter to the types of a host that has workflows. Any run may need it, because a limit can be named in code

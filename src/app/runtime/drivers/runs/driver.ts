@@ -1,18 +1,18 @@
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
-import { stepKeysOf } from '../../../model/workflow/causes.js'
-import type { RunContext } from '../../../model/workflow/commands.js'
-import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
+import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
+import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
+import { unreportedStarts } from '../../../model/workflow/effects/permits.js'
+import type { FunctionReport } from '../../../model/workflow/jobs/function-protocol.js'
 import {
   classifyReport,
   isPoll,
   isStrayInlineReport,
   recordFunctionReport,
   recordResults,
-} from '../../../model/workflow/functions/reports.js'
-import { functionStartOf, replyTo } from '../../../model/workflow/functions/work.js'
-import { replacesRun } from '../../../model/workflow/id-reuse.js'
+} from '../../../model/workflow/jobs/function-reports.js'
+import { functionStartOf, replyTo } from '../../../model/workflow/jobs/function-work.js'
 import {
   abortJob,
   argumentsOf,
@@ -25,9 +25,11 @@ import {
   reassign,
   recordReport,
   reportToRecord,
-} from '../../../model/workflow/jobs.js'
-import { indexOf } from '../../../model/workflow/node-index.js'
-import { unreportedStarts } from '../../../model/workflow/permits.js'
+} from '../../../model/workflow/jobs/jobs.js'
+import type { RunContext } from '../../../model/workflow/reducers/context.js'
+import { stepKeysOf } from '../../../model/workflow/state/causes.js'
+import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
+import { indexOf } from '../../../model/workflow/state/node-index.js'
 import {
   asFunctionRun,
   type FunctionRun,
@@ -37,10 +39,8 @@ import {
   type RunEntityState,
   type RunState,
   workerNodeAt,
-} from '../../../model/workflow/run.js'
-import { runOptionsOf } from '../../../model/workflow/start-options.js'
-import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
-import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/steps/status.js'
+} from '../../../model/workflow/state/run.js'
+import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/state/status.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
 import {
   type DeleteRunRequest,

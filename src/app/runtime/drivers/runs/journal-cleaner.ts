@@ -8,7 +8,7 @@ import {
   type JournalId,
   journalKeys,
   type StoredTurn,
-} from '../../../model/workflow/functions/journal.js'
+} from '../../../model/workflow/rows/journal.js'
 import { rowsOldestFirst } from '../../base/log.js'
 import { eraseLog, eraseSpan } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'

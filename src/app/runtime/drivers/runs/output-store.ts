@@ -8,8 +8,8 @@ import {
   positionOfKey,
   STREAM_START,
   segmentsOf,
-} from '../../../model/workflow/output-rows.js'
-import type { RunEntityState } from '../../../model/workflow/run.js'
+} from '../../../model/workflow/rows/output-rows.js'
+import type { RunEntityState } from '../../../model/workflow/state/run.js'
 import type { Shard } from '../../owner/shard.js'
 import type { OutputRow } from './output-tail.js'
 import { readKeys } from './read-keys.js'

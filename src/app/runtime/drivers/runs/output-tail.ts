@@ -10,7 +10,7 @@ import {
   outputKey,
   type Position,
   type Segment,
-} from '../../../model/workflow/output-rows.js'
+} from '../../../model/workflow/rows/output-rows.js'
 
 export interface OutputRow {
   readonly last: Position

@@ -1,9 +1,9 @@
 import type { BlockedJob } from '../../../model/entity/rows.js'
 import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'
-import type { JobId } from '../../../model/workflow/jobs.js'
-import { isFunctionRun, type RunState } from '../../../model/workflow/run.js'
-import { FUNCTION_NODE, type WorkerNode } from '../../../model/workflow/steps/node.js'
+import type { JobId } from '../../../model/workflow/jobs/jobs.js'
+import { FUNCTION_NODE, type WorkerNode } from '../../../model/workflow/state/node.js'
+import { isFunctionRun, type RunState } from '../../../model/workflow/state/run.js'
 import type { Job, Respond, WorkerRequest } from '../../base/messages.js'
 
 /** A shard owner's view of a worker, valid for the life of one connection. */

@@ -5,12 +5,10 @@ import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js
 import type { Call } from '../../../model/entity/machine.js'
 import { entityName } from '../../../model/entity/rows.js'
 import { decode, decodeArguments } from '../../../model/entity/values.js'
-import type { ChildOptions } from '../../../model/workflow/child-protocol.js'
-import type { BuiltGraph } from '../../../model/workflow/commands.js'
-import { workflowOf } from '../../../model/workflow/definition.js'
-import { hashOfBytes } from '../../../model/workflow/digest.js'
-import { isEdge, type NodeInput } from '../../../model/workflow/graph.js'
-import type { PreparedStart } from '../../../model/workflow/large-start.js'
+import type { BuiltGraph } from '../../../model/workflow/commands/commands.js'
+import type { PreparedStart } from '../../../model/workflow/commands/large-start.js'
+import { workflowOf } from '../../../model/workflow/definitions/definition.js'
+import { isEdge, type NodeInput } from '../../../model/workflow/graphs/graph.js'
 import {
   COLLECTED_BYTES_MAX,
   encodeRunValue,
@@ -23,7 +21,9 @@ import {
   STORED_BYTES_MIN,
   scopeOf,
   type ValueKey,
-} from '../../../model/workflow/large-values.js'
+} from '../../../model/workflow/rows/large-values.js'
+import type { ChildOptions } from '../../../model/workflow/state/child-protocol.js'
+import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
 import type { RunValues } from '../../storage/values/run-values.js'

@@ -3,6 +3,10 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
+import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
+import { requireFunction } from '../../../model/workflow/commands/restart.js'
+import { planRestart, type RestartPlan } from '../../../model/workflow/commands/restart-plan.js'
+import { roundInputOf } from '../../../model/workflow/jobs/function-work.js'
 import {
   isTakenBack,
   isWithdrawal,
@@ -13,13 +17,9 @@ import {
   type StoredTurn,
   validTurns,
   type Withdrawal,
-} from '../../../model/workflow/functions/journal.js'
-import { requireFunction } from '../../../model/workflow/functions/restart.js'
-import { planRestart, type RestartPlan } from '../../../model/workflow/functions/restart-plan.js'
-import { roundInputOf } from '../../../model/workflow/functions/work.js'
-import { isLargeValue, scopeOf } from '../../../model/workflow/large-values.js'
-import { nodesOf, type RunState } from '../../../model/workflow/run.js'
-import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/types.js'
+} from '../../../model/workflow/rows/journal.js'
+import { isLargeValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
+import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 

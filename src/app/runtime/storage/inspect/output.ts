@@ -1,7 +1,7 @@
 /** Reads the end of a run's output directly from the store, so no host is needed. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
-import { decodeChunks, decodeRow, outputSpan, STREAM_START } from '../../../model/workflow/output-rows.js'
+import { decodeChunks, decodeRow, outputSpan, STREAM_START } from '../../../model/workflow/rows/output-rows.js'
 
 const TAIL_MAX = { rows: 2_000, bytes: 128 * 1024 }
 

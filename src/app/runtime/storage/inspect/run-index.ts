@@ -1,8 +1,8 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { compareIds, keys, type RowKey, type ShardKey, type ShardRecord } from '../../../model/entity/rows.js'
-import { formatLabels } from '../../../model/workflow/labels.js'
-import type { RunSummary } from '../../../model/workflow/run-types.js'
-import type { Labels, RunStatus } from '../../../model/workflow/types.js'
+import { formatLabels } from '../../../model/workflow/api/labels.js'
+import type { RunSummary } from '../../../model/workflow/api/run-types.js'
+import type { Labels, RunStatus } from '../../../model/workflow/api/types.js'
 
 const PAGE_ROWS = { first: 16, last: 512 }
 

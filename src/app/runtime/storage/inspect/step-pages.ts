@@ -1,10 +1,10 @@
 /** Reads the steps of a workflow function in pages, because a run can have thousands. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
-import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/functions/journal.js'
-import { nodeAt, nodesOf, type RunState } from '../../../model/workflow/run.js'
-import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
-import type { GraphNode, RunGraph } from '../../../model/workflow/types.js'
+import type { GraphNode, RunGraph } from '../../../model/workflow/api/types.js'
+import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/rows/journal.js'
+import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
+import { nodeAt, nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { journalIdOf, shownStepOf } from './functions.js'
 

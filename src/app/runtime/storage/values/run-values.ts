@@ -1,6 +1,8 @@
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { decode, encode } from '../../../model/entity/values.js'
+import { NonRetryableError } from '../../../model/workflow/api/task.js'
+import { type EncodedResult, encodedResultOf } from '../../../model/workflow/effects/results.js'
 import {
   encodeRunValue,
   exceedsLimit,
@@ -10,11 +12,9 @@ import {
   type LargeValue,
   scopeOf,
   type ValueKey,
-} from '../../../model/workflow/large-values.js'
-import { type EncodedResult, encodedResultOf } from '../../../model/workflow/results.js'
-import { sizeOf } from '../../../model/workflow/sizes.js'
-import type { SizedValue } from '../../../model/workflow/steps/node.js'
-import { NonRetryableError } from '../../../model/workflow/task.js'
+} from '../../../model/workflow/rows/large-values.js'
+import type { SizedValue } from '../../../model/workflow/state/node.js'
+import { sizeOf } from '../../../model/workflow/state/sizes.js'
 import type { Job } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'

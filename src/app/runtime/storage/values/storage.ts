@@ -5,8 +5,7 @@ import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { keys } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
-import { hashOfBytes } from '../../../model/workflow/digest.js'
-import { CHILDREN_MAX } from '../../../model/workflow/graph.js'
+import { CHILDREN_MAX } from '../../../model/workflow/graphs/graph.js'
 import {
   COLLECTED_BYTES_MAX,
   encodeRunValue,
@@ -15,7 +14,8 @@ import {
   type LargeValue,
   type ResultPage,
   type ValueKey,
-} from '../../../model/workflow/large-values.js'
+} from '../../../model/workflow/rows/large-values.js'
+import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 
 const LOAD_CONCURRENCY = 8
 /** Parts are large, so their requests get more time than others. */

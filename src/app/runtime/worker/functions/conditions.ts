@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { Deadline } from '../../../../common/base/deadline.js'
-import { invalid } from '../../../model/workflow/graph.js'
+import { invalid } from '../../../model/workflow/graphs/graph.js'
 import { lostBranchOf, type Scope } from './scopes.js'
 import type { StepTarget } from './step-target.js'
 

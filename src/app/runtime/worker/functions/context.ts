@@ -14,18 +14,22 @@ import type { LeveledLogger } from '../../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
-import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/builder.js'
-import type { CompensationOptions } from '../../../model/workflow/builder-types.js'
-import type { StepOptions, TransactionStepOptions, WorkflowContext } from '../../../model/workflow/functions/types.js'
-import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graph.js'
-import { runOptionsOf } from '../../../model/workflow/start-options.js'
+import type { CompensationOptions } from '../../../model/workflow/api/builder-types.js'
+import type {
+  StepOptions,
+  TransactionStepOptions,
+  WorkflowContext,
+} from '../../../model/workflow/api/function-types.js'
+import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
 import {
   optionsAndFunction,
   TASK_OPTION_TYPES,
   type TaskDefinition,
   taskDefinitionOf,
-} from '../../../model/workflow/task.js'
-import type { RunOptions } from '../../../model/workflow/types.js'
+} from '../../../model/workflow/api/task.js'
+import type { RunOptions } from '../../../model/workflow/api/types.js'
+import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
+import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
 import type { Conditions } from './conditions.js'
 import type { Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'

@@ -1,4 +1,4 @@
-import type { JournalStep, JournalTurn } from '../../../model/workflow/types.js'
+import type { JournalStep, JournalTurn } from '../../../model/workflow/api/types.js'
 import { differenceInDraws } from './turn-random.js'
 
 const STEPS_SHOWN = 4

@@ -1,6 +1,8 @@
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { decode, encode } from '../../../model/entity/values.js'
-import { describeFailure } from '../../../model/workflow/failure.js'
+import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/api/task.js'
+import { describeFailure } from '../../../model/workflow/errors/failure.js'
+import { StepFailedError } from '../../../model/workflow/errors/step-failed-error.js'
 import type {
   FaultReport,
   FunctionReply,
@@ -8,9 +10,7 @@ import type {
   FunctionStart,
   FunctionWork,
   TurnReport,
-} from '../../../model/workflow/functions/protocol.js'
-import { StepFailedError } from '../../../model/workflow/functions/step-failed-error.js'
-import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/task.js'
+} from '../../../model/workflow/jobs/function-protocol.js'
 import { logFieldsOf } from '../../base/log-fields.js'
 import type { HostReply, Job, Respond } from '../../base/messages.js'
 import { isMissingRow } from '../../storage/journal-reader.js'

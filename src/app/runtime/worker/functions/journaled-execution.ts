@@ -1,18 +1,13 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
-import {
-  isWithdrawal,
-  type JournalEntry,
-  type JournalId,
-  validTurns,
-} from '../../../model/workflow/functions/journal.js'
-import type { ReadyOutcome, TurnReport } from '../../../model/workflow/functions/protocol.js'
-import type { TurnActions } from '../../../model/workflow/functions/turn-actions.js'
-import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
-import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/functions/work.js'
-import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
-import { takesSignals } from '../../../model/workflow/node-groups.js'
-import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
+import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
+import type { ReadyOutcome, TurnReport } from '../../../model/workflow/jobs/function-protocol.js'
+import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/jobs/function-work.js'
+import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
+import type { TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
+import { isWithdrawal, type JournalEntry, type JournalId, validTurns } from '../../../model/workflow/rows/journal.js'
+import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
+import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts, HandlerScope, LogFields } from '../../base/ports.js'

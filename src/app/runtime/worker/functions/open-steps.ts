@@ -1,8 +1,8 @@
-import { addressOfWait } from '../../../model/workflow/functions/inbox.js'
-import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/functions/state.js'
-import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graph.js'
-import { takesSignals } from '../../../model/workflow/node-groups.js'
-import type { TaskDefinition } from '../../../model/workflow/task.js'
+import type { TaskDefinition } from '../../../model/workflow/api/task.js'
+import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
+import { takesSignals } from '../../../model/workflow/state/node-groups.js'
+import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/steps/function-steps.js'
 import type { Scope } from './scopes.js'
 import type { StepPromise } from './step-promise.js'
 

@@ -4,8 +4,8 @@ import {
   STORED_BYTES_MIN,
   scopeOfNextRound,
   type ValueKey,
-} from '../../../model/workflow/large-values.js'
-import type { SizedValue } from '../../../model/workflow/steps/node.js'
+} from '../../../model/workflow/rows/large-values.js'
+import type { SizedValue } from '../../../model/workflow/state/node.js'
 import { toRunValue } from '../../storage/values/run-values.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 

@@ -1,10 +1,10 @@
 import { isEqualValue } from '../../../model/entity/equality.js'
 import { validate } from '../../../model/entity/schema.js'
 import { decode } from '../../../model/entity/values.js'
-import type { PublishedValue } from '../../../model/workflow/functions/turn-actions.js'
-import { cloneRunValue, encodeRunValue } from '../../../model/workflow/large-values.js'
-import type { RunSchemas } from '../../../model/workflow/run-schemas.js'
-import { sizeOf } from '../../../model/workflow/sizes.js'
+import type { RunSchemas } from '../../../model/workflow/api/run-schemas.js'
+import type { PublishedValue } from '../../../model/workflow/reducers/turn-actions.js'
+import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { sizeOf } from '../../../model/workflow/state/sizes.js'
 
 /** The values of `ctx.publish`. A replay does not compare them, so a deploy can change what a function publishes. */
 export class Publications {

@@ -1,10 +1,10 @@
 /** Replays the journal of a workflow function. A replay has no effects, because it never calls the body of a step. */
 
 import { isEqualValue } from '../../../model/entity/equality.js'
-import { type JournalEntry, validTurns } from '../../../model/workflow/functions/journal.js'
-import { isLargeValue } from '../../../model/workflow/large-values.js'
-import type { Ending } from '../../../model/workflow/run.js'
-import type { Journal, JournalTurn } from '../../../model/workflow/types.js'
+import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
+import { type JournalEntry, validTurns } from '../../../model/workflow/rows/journal.js'
+import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
+import type { Ending } from '../../../model/workflow/state/run.js'
 import { divergence } from './divergence.js'
 import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
 

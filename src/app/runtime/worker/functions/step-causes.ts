@@ -1,6 +1,6 @@
-import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/digest.js'
-import type { ReadyOutcome } from '../../../model/workflow/functions/protocol.js'
-import type { JournalOutcome } from '../../../model/workflow/types.js'
+import type { JournalOutcome } from '../../../model/workflow/api/types.js'
+import type { ReadyOutcome } from '../../../model/workflow/jobs/function-protocol.js'
+import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/state/digest.js'
 import { type Reaction, shareOneJoin } from './step-promise.js'
 
 export type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>

@@ -1,6 +1,6 @@
-import type { ClosedWait } from '../../../model/workflow/functions/turn-actions.js'
-import type { NodeSpec } from '../../../model/workflow/graph.js'
-import type { TaskDefinition } from '../../../model/workflow/task.js'
+import type { TaskDefinition } from '../../../model/workflow/api/task.js'
+import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import type { ClosedWait } from '../../../model/workflow/reducers/turn-actions.js'
 import type { Scopes } from './scopes.js'
 
 /** A step that the function has just asked for. */

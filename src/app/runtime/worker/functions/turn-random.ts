@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { JournalTurn } from '../../../model/workflow/types.js'
+import type { JournalTurn } from '../../../model/workflow/api/types.js'
 
 /** A turn that has drawn values has the mark `#random:SEED:COUNT` among its patches, whose names cannot contain "#". */
 const MARK_PREFIX = '#random:'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { encodeRunValue } from '../../../model/workflow/large-values.js'
+import { encodeRunValue } from '../../../model/workflow/rows/large-values.js'
 
 /** 66 bits. A hash is compared only with one other, so collisions need no more. */
 const HASH_LENGTH = 11

@@ -1,0 +1,49 @@
+/** The labels of runs (decision 0138). */
+import { invalidArgument } from '../../../../common/base/arguments.js'
+import { encode } from '../../entity/values.js'
+import type { Labels } from './types.js'
+
+/** Each label has an index entry, whose key holds all labels of the run. */
+const LABELS_MAX = { count: 8, bytes: 1_024 }
+const NAME = /^[a-z][\w./-]{0,62}$/i
+
+/** An undefined value is refused, because a filter that dropped it would select the runs of every tenant. */
+export function expectLabels(labels: unknown): asserts labels is Labels | undefined {
+  if (labels === undefined) return
+  // A promise or a map has no entries, and would match every run.
+  if (labels === null || Object.prototype.toString.call(labels) !== '[object Object]')
+    throw invalidArgument('labels', labels, "an object of strings, such as { tenant: 'acme' }")
+  const entries = Object.entries(labels)
+  for (const [name, value] of entries) {
+    if (!NAME.test(name))
+      throw invalidArgument('the name of a label', name, 'a letter, and then up to 62 letters, digits or any of _./-')
+    if (typeof value !== 'string' || value === '' || !value.isWellFormed() || /\p{Cc}/u.test(value))
+      throw invalidArgument(`the label ${name}`, value, 'a non-empty string without control characters')
+  }
+  const { count, bytes } = LABELS_MAX
+  if (entries.length > count || encode(labels).length > bytes)
+    throw invalidArgument('labels', labels, `at most ${count} labels and ${bytes} bytes, including inherited ones`)
+}
+
+/** Returns the labels as `name=value`, which is their form in the index, the CLI and URLs. */
+export function formatLabels(labels: Labels = {}): string[] {
+  return Object.entries(labels)
+    .map(([name, value]) => `${name}=${value}`)
+    .sort()
+}
+
+/** The inverse of `formatLabels`. Returns undefined if there are none. */
+export function parseLabels(texts: readonly string[] = []): Labels | undefined {
+  if (texts.length === 0) return undefined
+  const values = new Map<string, string>()
+  for (const text of texts) {
+    const separator = text.indexOf('=')
+    if (separator < 0) throw invalidArgument('a label', text, 'NAME=VALUE, such as tenant=acme')
+    const name = text.slice(0, separator)
+    if (values.has(name)) throw invalidArgument('a label', text, `only one value for ${name}`)
+    values.set(name, text.slice(separator + 1))
+  }
+  const labels = Object.fromEntries(values)
+  expectLabels(labels)
+  return labels
+}

@@ -1,0 +1,38 @@
+/**
+ * The types of what callers send to a run. Where a schema has a default or a transform, they differ from the parsed
+ * values that the workflow receives.
+ */
+import type { Accepting } from '../../../../common/base/schema.js'
+
+/**
+ * Lets the compiler infer what the schema in the option `input` accepts.
+ * @inline
+ */
+export interface AcceptedInput<Input> {
+  /** The schema of the input. */
+  readonly input?: Accepting<Input>
+}
+
+/**
+ * Lets the compiler infer what the schemas in the options `input` and `signals` accept.
+ * @inline
+ */
+export interface AcceptedValues<Input, Signals> extends AcceptedInput<Input> {
+  /** The schemas of the signals. */
+  readonly signals?: { readonly [Name in keyof Signals]: Accepting<Signals[Name]> }
+}
+
+/**
+ * What a caller sends. Without a schema, or with one that accepts anything, that is the parsed type.
+ * The `infer` keeps the compiler from guessing `Accepted` from the place where the definition is used.
+ * @inline
+ */
+export type Sent<Accepted, Parsed> = unknown extends Accepted ? Parsed : Accepted extends infer T ? T : never
+
+/**
+ * The data that a caller sends with each signal.
+ * @inline
+ */
+export type SentSignals<Accepted, Parsed> = unknown extends Accepted
+  ? Parsed
+  : { [Name in keyof Parsed]: Sent<Accepted[Name & keyof Accepted], Parsed[Name]> }

@@ -1,0 +1,646 @@
+import type { Duration } from '../../../../common/base/duration.js'
+import type { Accepting, Schema } from '../../../../common/base/schema.js'
+import type { Entity } from '../../entity/types.js'
+import type { Limits, Priority } from '../../limit/types.js'
+import type { Sent } from './sent-types.js'
+
+/**
+ * A task definition, whatever its arguments and result.
+ * @inline
+ */
+export interface AnyTask {
+  /** The name given to `task`. */
+  readonly name: string
+  /** The `version` option given to `task`. */
+  readonly version: number
+}
+
+/** The signals of a workflow that does not declare them: any name, with any data. */
+export type AnySignals = Record<string, unknown>
+
+/** The schemas of an update's data and of its answer. */
+export interface UpdateSchemas {
+  /** Validates the data before the update is queued. */
+  readonly input?: Schema
+  /** Validates the handler's answer. */
+  readonly output?: Schema
+}
+
+/** The updates of a workflow that does not declare them: any name, with any data and any answer. */
+export type AnyUpdates = Record<string, UpdateSchemas>
+
+/** The published values of a workflow that does not declare them: any name, with any value. */
+export type AnyPublished = Record<string, unknown>
+
+/**
+ * The type of an update's data or answer.
+ * @inline
+ */
+export type UpdatePart<Schemas, Part extends keyof UpdateSchemas> =
+  Schemas extends Record<Part, Schema<infer T>> ? T : unknown
+
+/**
+ * The same before its schema has parsed it: the data that a caller sends, or the answer that a handler returns.
+ * @inline
+ */
+export type SentUpdatePart<Schemas, Part extends keyof UpdateSchemas> =
+  Schemas extends Record<Part, Accepting<infer T>> ? Sent<T, UpdatePart<Schemas, Part>> : UpdatePart<Schemas, Part>
+
+/**
+ * What has cancelled a step: `ctx.race`, `run.cancel`, the `runTimeout`, or a failure of the run.
+ * @inline
+ */
+export type CancelReason = 'race' | 'cancel' | 'timeout' | 'failure'
+
+/**
+ * How a step was cancelled.
+ * @inline
+ */
+export interface Cancellation {
+  /** What has cancelled the step. */
+  readonly reason: CancelReason
+  /** False if the step is known to have had no effect. */
+  readonly mayHaveBeenApplied: boolean
+}
+
+/** The options of {@link graph}. {@link workflow} takes them too. */
+export interface GraphOptions<Input = unknown, Signals = AnySignals> {
+  /** Validates the input of each run. The function gets the parsed value, and always runs on a host. */
+  readonly input?: Schema<Input>
+  /** Describes the result in the OpenAPI document. Results are not validated. */
+  readonly output?: Schema
+  /** Declares all signals, each with the schema of its data. This types `w.waitForSignal` and `run.signal`. */
+  readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
+  /**
+   * A host can list several versions of a workflow. New runs use the highest, and a child run uses the one that its
+   * parent started with. Raise it when the workflow changes to another version of a task or child workflow.
+   * @defaultValue 1
+   */
+  readonly version?: number
+  /**
+   * How long a run is kept after it has finished. A change also applies to existing runs.
+   * @defaultValue `'30d'`
+   */
+  readonly retention?: Duration | 'forever'
+  /**
+   * The number of shards, from 1 to 65,536, fixed when the workflow is first hosted. It limits how many hosts can own
+   * runs, not how many can run tasks.
+   * @defaultValue 16
+   */
+  readonly shards?: number
+  /**
+   * What happens when a step fails permanently and no `w.catch` handles it. With `'wait'`, the run is `stuck` until it
+   * is repaired. With `'fail'`, the run stops its other steps, runs its compensations, and ends as `failed`.
+   * @defaultValue `'wait'`
+   */
+  readonly onFailure?: 'wait' | 'fail'
+  /**
+   * A run that has not completed this long after its start fails, whatever `onFailure` says. Its compensations may
+   * take longer.
+   * @defaultValue no limit
+   */
+  readonly runTimeout?: Duration
+  /**
+   * The limits on whole runs, or a function that chooses them from the input. No step starts until the run has its
+   * permits, and it keeps them until it ends, even while it sleeps or is stuck. The wait counts toward `runTimeout`.
+   * @defaultValue none
+   */
+  readonly limit?: Limits | ((input: Input) => Limits)
+}
+
+/** Whose run it is, and how it competes with others for workers and limits. Its child runs inherit these options. */
+export interface SchedulingOptions {
+  /**
+   * Work that waits for a worker or a limit is served round-robin by this key, for example a tenant id. It is also the
+   * default key of a limit with `perKey`.
+   * @defaultValue one key shared by all runs
+   */
+  readonly fairnessKey?: string | undefined
+  /**
+   * From 1 (first) to 5 (last). Waiting work is served strictly by priority, and then by fairness key. Work that has
+   * started is never interrupted.
+   * @defaultValue 3
+   */
+  readonly priority?: Priority | undefined
+  /**
+   * The caller to whom the run and its children belong. By default, no other client of HTTP or a socket may use them. If
+   * the run exists with another owner, the start is rejected with `ALREADY_STARTED`. Null stands for no owner.
+   *
+   * @defaultValue a new run has no owner, and cannot replace a run that has one; an existing run may have any
+   */
+  readonly owner?: string | null | undefined
+}
+
+/** When a new run may replace an earlier one with its id. `'ifFailed'` includes runs that were cancelled or terminated. */
+export type IdReuse = 'never' | 'ifFailed' | 'ifEnded'
+
+/** A signal that is sent together with a start. The fields are the arguments of `run.signal`. */
+export type StartSignal<Signals = AnySignals> = {
+  [Name in keyof Signals & string]: {
+    readonly name: Name
+    readonly data?: Signals[Name]
+    readonly idempotencyKey?: string | undefined
+  }
+}[keyof Signals & string]
+
+/**
+ * Names and values by which `app.listRuns` finds runs, such as `{ tenant: 'acme' }`. A run has at most 8 labels of 1 KiB
+ * in total. A name is a letter, followed by up to 62 letters, digits or any of `_./-`. A value is a non-empty string.
+ */
+export type Labels = Readonly<Record<string, string>>
+
+/** The options of a start, whether it comes from `app.start` or from `ctx.send`. */
+export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
+  /**
+   * The labels of a new run, which its children inherit. A start is rejected with `ALREADY_STARTED` if the id's run
+   * lacks one of them. A run that replaces another keeps that run's labels, and can only add new names.
+   * @defaultValue none
+   */
+  readonly labels?: Labels | undefined
+  /**
+   * Signals the run, and first starts it if it does not exist. Both happen in one commit, or neither does. An existing
+   * run keeps its input, whatever this call's is.
+   */
+  readonly signal?: StartSignal<Signals> | undefined
+  /**
+   * Starts a new run if the one with this id has ended. It gets new idempotency keys, and the result, history and output
+   * of the earlier run are gone. An open run is never replaced.
+   * @defaultValue `'never'`
+   */
+  readonly reuseId?: IdReuse | undefined
+}
+
+/** The options of a child run. */
+export interface ChildRunOptions {
+  /** Labels in addition to those of the parent. One with the same name replaces the parent's. */
+  readonly labels?: Labels | undefined
+  /**
+   * The id under which others can find and signal the child. If it is taken, the step fails with `ALREADY_STARTED`.
+   * @defaultValue a generated id
+   */
+  readonly id?: string | undefined
+  /**
+   * As in `app.start`.
+   * @defaultValue `'ifFailed'` for an earlier child of the same parent, otherwise `'never'`
+   */
+  readonly reuseId?: IdReuse | undefined
+}
+
+/** The messages that entities and consumers can `send` to a run. */
+export interface RunCommands<Input> {
+  /** Starts the run, like `app.start`. */
+  start(ctx: never, input: Input, fairnessKeyOrOptions?: string | RunOptions): void
+  /** Sends a signal, like `run.signal`. */
+  signal(ctx: never, name: string, data?: unknown): void
+  /** Cancels the run, like `run.cancel`. */
+  cancel(ctx: never): void
+  /** Terminates the run, like `run.terminate`. */
+  terminate(ctx: never): void
+}
+
+/** A workflow definition, as returned by {@link workflow}, {@link graph} or {@link fn}. */
+export interface Workflow<
+  Input = never,
+  Result = unknown,
+  Signals = AnySignals,
+  Updates = AnyUpdates,
+  Published = AnyPublished,
+> extends Entity<unknown, unknown, RunCommands<Input>> {
+  /** Carries the types for the compiler. It does not exist at run time. */
+  readonly signature?: (input: Input) => Result
+  /** Carries the types of the signals in the same way. */
+  readonly signalTypes?: Signals
+  /** The same for the updates. */
+  readonly updateTypes?: Updates
+  /** The same for the published values. */
+  readonly publishedTypes?: Published
+}
+
+/**
+ * The status of a run. It is `stuck` while one of its tasks is stuck, is overdue or has no worker, or while one
+ * of its children is stuck; other branches continue.
+ */
+export type RunStatus = 'running' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'terminated'
+
+/** The step that makes a run stuck. It belongs to the run itself, or to one of its descendants. */
+export interface StuckCause {
+  /** The workflow of the run that has the step. */
+  readonly workflow: string
+  /** The id of that run. */
+  readonly id: string
+  /** The name of the step. If many children are stuck, this and `error` may be missing; that run's graph has them. */
+  readonly step?: string
+  /** Why the step has failed or cannot start, in at most 500 characters. */
+  readonly error?: string
+}
+
+/** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
+export interface StepError extends Omit<TaskFailure, 'stack'> {
+  /** The name of the step. It is empty if the run as a whole has failed, for example by timing out. */
+  readonly step: string
+  /** The error's message, possibly shortened. For an `AggregateError`, the messages of its `errors` follow. */
+  readonly message: string
+  /** The message without those of `errors`, if there are any. */
+  readonly ownMessage?: string
+}
+
+/**
+ * Why a step of a workflow function failed permanently.
+ * @inline
+ */
+export interface StepFailure extends StepError {
+  /** False if the step is known to have had no effect. */
+  readonly mayHaveBeenApplied: boolean
+}
+
+/**
+ * What is known about the effect of a step. A compensating task gets this as its last argument.
+ *
+ * - `completed`: the step has succeeded.
+ * - `failed`: it has had no effect. Every attempt of the task threw `NonRetryableError` or `SkipBranch`, the entity
+ *   rejected the command, or the child run has undone all its steps.
+ * - `unknown`: it may have had all, some or none of its effect. An attempt was lost or aborted, or threw another
+ *   error. For a map, `completedItems` has the indexes of the items that have succeeded.
+ */
+export type StepOutcome<T = unknown> =
+  | { readonly status: 'completed'; readonly value: T }
+  | { readonly status: 'failed'; readonly error?: StepError }
+  | { readonly status: 'unknown'; readonly error?: StepError; readonly completedItems?: readonly number[] }
+
+/**
+ * The kind of a step. `run` adds a task, `call` a command, `sleep` a timer, `waitForSignal` a signal, and `ctx.step` an
+ * inline step. A `handler` waits for the next signal of `ctx.onSignal`, or the next update of `ctx.onUpdate`.
+ * The first step of a workflow function's run is the function itself.
+ */
+export type StepType =
+  | 'function'
+  | 'step'
+  | 'task'
+  | 'command'
+  | 'child'
+  | 'map'
+  | 'signal'
+  | 'handler'
+  | 'condition'
+  | 'restartInput'
+  | 'timer'
+  | 'catch'
+
+/** The child runs of a step. The parent's history has the ids of all of them. */
+export interface ChildRuns {
+  /** The name of their workflow. */
+  readonly workflow: string
+  /** The number of items. */
+  readonly total: number
+  /** How many have completed. */
+  readonly completed: number
+  /** The ids of those that the step is waiting for. */
+  readonly open: readonly string[]
+  /** The ids of the open ones that are stuck, if there are any. */
+  readonly stuck?: readonly string[]
+  /** The ids of those that have ended without a result or could not start, and have not been retried. */
+  readonly failed: readonly string[]
+  /** The id of the one that completed last. */
+  readonly lastCompleted?: string
+}
+
+/**
+ * The status of a task, command, child or map.
+ *
+ * - `pending`: waiting for its inputs.
+ * - `waiting`: waiting for a permit of a limit.
+ * - `running`: executing on a worker, or queued for one.
+ * - `completed`: its result is recorded.
+ * - `skipped`: it threw `SkipBranch`, a required input was skipped, or the run was terminated.
+ * - `retrying`: an attempt failed, and the next one is scheduled.
+ * - `stuck`: it failed permanently, and waits for `retry`, `override` or `complete`.
+ * - `failed`: it failed permanently, and `w.catch` has handled that, or the run has stopped.
+ * - `cancelled`: the run stopped, or the step lost a race, before it had an outcome.
+ */
+export type TaskStatus =
+  | 'pending'
+  | 'waiting'
+  | 'running'
+  | 'completed'
+  | 'skipped'
+  | 'retrying'
+  | 'stuck'
+  | 'failed'
+  | 'cancelled'
+/** The status of a signal, timer, catch or restarted input. A signal that times out is `skipped` by default. */
+export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
+
+/** The error that a task threw. */
+export interface TaskFailure {
+  /** The name of the error, such as `'TypeError'`. */
+  readonly name: string
+  /** The first 1,000 characters of the message. */
+  readonly message: string
+  /** The error's `code` property, such as `'ECONNREFUSED'`. */
+  readonly code?: string | number
+  /** The error's integer `status` or `statusCode`, which HTTP clients set. */
+  readonly status?: number
+  /** The frames of the stack trace, one per line, up to 2,000 characters. */
+  readonly stack?: string
+  /** The error's `cause`, up to three levels deep. */
+  readonly cause?: TaskFailure
+  /**
+   * The error's `errors`, as in an `AggregateError`. A failure has at most ten of these, with shorter messages and
+   * stacks.
+   */
+  readonly errors?: readonly TaskFailure[]
+  /** How many entries of the error's `errors` are left out. */
+  readonly omittedErrors?: number
+  /** The error's other enumerable properties. They take at most 4 KiB, together with those of its causes. */
+  readonly fields?: Readonly<Record<string, unknown>>
+  /** The names of the properties that are too large, or cannot be stored. */
+  readonly omittedFields?: readonly string[]
+  /** The names of the error's class and its superclasses. It is missing for a built-in class. */
+  readonly classes?: readonly string[]
+  /** The keys of the error's `Symbol.for` properties that are true, by which some libraries recognize their errors. */
+  readonly markers?: readonly string[]
+  /** Parts are missing, because many steps of the run have failed at once. `run.history()` has the whole error. */
+  readonly isTruncated?: true
+  /** The value itself, if it is plain data instead of an error. */
+  readonly value?: unknown
+}
+
+/** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */
+export interface GraphNode {
+  /** The step's name, unique within the run, such as `price` or `price#2`. */
+  readonly name: string
+  /** The kind of step. */
+  readonly type: StepType
+  /** A `TaskStatus` for a step that does work, otherwise a `SignalStatus`. */
+  readonly status: TaskStatus | SignalStatus
+  /** When the status last changed. */
+  readonly updatedAt: number
+  /** `name@version`, for a task. */
+  readonly task?: string
+  /** The receiver of a command, once its id is known. */
+  readonly entity?: { readonly type: string; readonly id: string }
+  /** For a wait that takes only the answer to one question, that question. */
+  readonly question?: string
+  /** Set for the open handler of an update, as opposed to that of a signal. */
+  readonly isUpdate?: true
+  /** The runs of a child or map step that has started. */
+  readonly children?: ChildRuns
+  /** For a compensation, the name of the step that it undoes. */
+  readonly compensates?: string
+  /** While the step is `waiting`, the limit that it waits for, as `name` or `name/key`. */
+  readonly waitingFor?: string
+  /** When the step's inputs became ready, and its limits allowed it to start. Once the step has ended, `updatedAt` is its end. */
+  readonly startedAt?: number
+  /** The last stored value of `ctx.progress`, until the task completes. */
+  readonly progress?: { readonly value: unknown; readonly updatedAt: number }
+  /** The steps that this one depends on, by name. */
+  readonly inputs: readonly { readonly from: string; readonly isOptional: boolean }[]
+  /** The number of the last restart that restarted this step, or 0 if none has. */
+  readonly execution: number
+  /** The number of failed attempts since the task last became ready. */
+  readonly failures: number
+  /** The result of a task, or the data of a signal or restarted input. */
+  readonly value?: unknown
+  /** Why the last attempt failed, or why the task cannot start. */
+  readonly error?: string
+  /**
+   * What the last attempt threw. A run holds 32 KiB of these, so if many of its steps fail at once, the later failures
+   * appear only in its history.
+   */
+  readonly failure?: TaskFailure
+  /** Set if the step is ready, but no host has its task, accepts its message, or has the right version of its child. */
+  readonly hasNoWorker?: true
+  /** Set if the task's attempt has timed out or failed, but its handler has not ended. The run is stuck meanwhile. */
+  readonly isOverdue?: true
+  /**
+   * Set if a handler of the task succeeded, but its result was not used, for example because its host was presumed
+   * dead. Its effect may be unwanted, or a second one. The history has the result in a `discarded` event.
+   * It is also set on the steps that started the task's run and its ancestors, whose `discarded` events name that run.
+   */
+  readonly hasLateResult?: true
+  /** Says which effects of a failed child a retry would repeat. If it is set, `run.retry` needs `force`. */
+  readonly retryWarning?: string
+  /** Set if the signal has been sent, and is pending until `dueAt` or until its inputs are ready. */
+  readonly isScheduled?: true
+  /** When the task is retried, the timer or scheduled signal fires, or the wait for a signal times out. */
+  readonly dueAt?: number
+}
+
+/**
+ * A snapshot of a run. Times are cluster time, in milliseconds since the Unix epoch. Here and in the history, a value that
+ * is stored apart from the run appears as `{ $largeValue: { bytes, … } }`. `run.result()` returns the value itself.
+ */
+export interface RunGraph {
+  /** The name of the workflow. */
+  readonly workflow: string
+  /** The run id. */
+  readonly id: string
+  /** The version of the workflow that built the graph. */
+  readonly version: number
+  /** The status of the run as a whole. */
+  readonly status: RunStatus
+  /** When the status last changed. */
+  readonly updatedAt: number
+  /** When the run was started. */
+  readonly startedAt: number
+  /** The input given to `start`. */
+  readonly input: unknown
+  /** The fairness key given to `start`, or an empty string. */
+  readonly fairnessKey: string
+  /** The run's own and inherited labels, if it has any. */
+  readonly labels?: Labels
+  /** The priority given to `start`, if any. */
+  readonly priority?: Priority
+  /** The limit that the run as a whole waits for before it starts any step, as `name` or `name/key`. */
+  readonly waitingFor?: string
+  /** The result, once the run is completed or its function has returned. */
+  readonly result?: unknown
+  /** Why the run has failed, or is failing. */
+  readonly error?: StepError
+  /** Set while the run is stuck. If there are several causes, it is one that `retry` repairs, if any is. */
+  readonly stuckOn?: StuckCause
+  /** Set while the run is stopping its steps and compensating them: the status that it will then have. */
+  readonly endingAs?: 'failed' | 'cancelled'
+  /** When the run's `runTimeout` expires. */
+  readonly deadline?: number
+  /** For a child run, the run or other entity that started it. */
+  readonly parent?: { readonly type: string; readonly id: string }
+  /** For a workflow function, how often it has continued as new. */
+  readonly round?: number
+  /** For a workflow function, the signals that it has not read. If the run has ended, they were discarded. */
+  readonly unreadSignals?: readonly { readonly name: string; readonly value: unknown }[]
+  /** The current values of `ctx.publish`, by name, if there are any. */
+  readonly published?: Readonly<Record<string, unknown>>
+  /** The last ten warnings, if any, such as cleanup that did not run, or the loser of a race that had its effect. */
+  readonly warnings?: readonly string[]
+  /**
+   * The steps, each listed after its inputs. For a workflow function, these are its open steps and the last 1,000 others
+   * of this round, and a step's input is the step after whose outcome the function asked for it.
+   */
+  readonly nodes: readonly GraphNode[]
+}
+
+/** One event in the history of a run. */
+export interface HistoryEvent {
+  /** The revision of the commit that recorded the event. Several events can share one. */
+  readonly revision: number
+  /** Cluster time, in milliseconds since the Unix epoch. */
+  readonly timestamp: number
+  /**
+   * What happened. `completed`, `failed` and `skipped` are outcomes of a task. `timerFired` ends a sleep, a retry delay
+   * or the wait for a signal. `reassigned` means that an attempt was dispatched again, `discarded` that a result came
+   * too late, and `rejected` that a call to the run failed. `interrupted` means that a host aborted the attempt to shut
+   * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts. `aborted`
+   * ends a task of a stopping run. `sent` starts a command, and `delivered` ends a `noWorker` of a command or child.
+   * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
+   * operator has accepted that.
+   * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
+   * `resumed` means that a workflow function has started or has received the outcome of a step, `uncaught` that it
+   * has not caught a step's failure, `restarted` that `run.restart` was called, and `continued` that it has continued as new.
+   * `overdue` means that the run is waiting for a handler that has timed out.
+   * `resultLost` means that one of those has succeeded with a result that is too large.
+   * `offloaded` and `resultsOffloaded` mean that a result, or some results of a map, are now stored apart from the run.
+   */
+  readonly type:
+    | 'started'
+    | 'signaled'
+    | 'timerFired'
+    | 'completed'
+    | 'failed'
+    | 'skipped'
+    | 'reassigned'
+    | 'interrupted'
+    | 'suspected'
+    | 'noWorker'
+    | 'overdue'
+    | 'permitRequested'
+    | 'admitted'
+    | 'discarded'
+    | 'retried'
+    | 'overridden'
+    | 'progressed'
+    | 'aborted'
+    | 'sent'
+    | 'delivered'
+    | 'resultLost'
+    | 'offloaded'
+    | 'resultsOffloaded'
+    | 'childStarted'
+    | 'childCompleted'
+    | 'childFailed'
+    | 'childRefused'
+    | 'childStuck'
+    | 'childResumed'
+    | 'unpinned'
+    | 'childrenStopped'
+    | 'cancelRequested'
+    | 'timedOut'
+    | 'terminated'
+    | 'rejected'
+    | 'resumed'
+    | 'uncaught'
+    | 'restarted'
+    | 'signalQueued'
+    | 'signalsDiscarded'
+    | 'warned'
+    | 'cleanupTimedOut'
+    | 'rolledBack'
+    | 'continued'
+  /** The name of the step that the event concerns. */
+  readonly node?: string
+  /** The id of the child run that the event concerns. */
+  readonly child?: string
+  /** For `permitRequested`, the limit, as `name` or `name/key`. */
+  readonly limit?: string
+  /** See {@link GraphNode.execution}. */
+  readonly execution?: number
+  /** The attempt number, if a worker reported the event. */
+  readonly attempt?: number
+  /** The host that ran the attempt. */
+  readonly host?: string
+  /** How long the attempt ran, in milliseconds. */
+  readonly durationMs?: number
+  /** The input, result or signal data that the event recorded. */
+  readonly value?: unknown
+  /** The error message, or the reason for the event. */
+  readonly error?: string
+  /** What the task threw, for a `failed` event. */
+  readonly failure?: TaskFailure
+  /** The new status of each step that this event changed or restarted, by step name. */
+  readonly changes: Readonly<Record<string, TaskStatus | SignalStatus>>
+}
+
+/**
+ * The outcome of a step, as a workflow function has received it.
+ * @inline
+ */
+export interface JournalOutcome {
+  /** The name of the step. */
+  readonly step: string
+  /** The step's result, or the data of a signal. */
+  readonly value?: unknown
+  /** The encoded size of `value`. */
+  readonly bytes: number
+  /** Set if the step has failed. */
+  readonly error?: StepFailure
+  /** Set if the step was cancelled. */
+  readonly cancelled?: Cancellation
+  /** The id of the update whose data this is. */
+  readonly update?: string
+}
+
+/**
+ * A step that a workflow function has asked for. A replay must ask for an equal one in the same turn.
+ * @inline
+ */
+export interface JournalStep {
+  /** The step's name, unique within the round. */
+  readonly name: string
+  /** The kind of step. */
+  readonly type: StepType
+  /** Set if the inline step is that of `ctx.transaction`. */
+  readonly isTransaction?: true
+  /** A hash of the step's arguments, if it has any. */
+  readonly hash?: string
+  /** For a compensation, the name of the step that it undoes. */
+  readonly compensates?: string
+}
+
+/**
+ * One turn of a workflow function: it receives one outcome, and runs until it has to wait.
+ * @inline
+ */
+export interface JournalTurn {
+  /** The value of `ctx.nowMs`. */
+  readonly at: number
+  /** Missing in the first turn, which calls the function. */
+  readonly outcome?: JournalOutcome
+  /** The steps that the function asked for. */
+  readonly steps: readonly JournalStep[]
+  /** The names for which `ctx.patched` first returned true in this turn. */
+  readonly patches?: readonly string[]
+  /** The steps that have lost a race, and whose outcomes follow in later turns. */
+  readonly cancels?: readonly string[]
+  /** The waits that have ended without an outcome: conditions that hold, and waits and handlers that were cancelled. */
+  readonly closes?: readonly string[]
+  /** The updates whose handlers have thrown, by the names of the steps that received them. */
+  readonly rejects?: readonly string[]
+  /** Set if the function has ended in this turn. */
+  readonly ending?: 'returned' | 'failed' | 'continued'
+}
+
+/** Everything that is needed to replay the current round of a workflow function. */
+export interface Journal {
+  /** The name of the function. */
+  readonly workflow: string
+  /** The run id. */
+  readonly id: string
+  /** The version of the function that the round uses. */
+  readonly version: number
+  /** How often the function has continued as new. */
+  readonly round: number
+  /** The input of this round. */
+  readonly input: unknown
+  /** The committed turns, oldest first. */
+  readonly turns: readonly JournalTurn[]
+}

@@ -1,0 +1,380 @@
+/**
+ * The commands of a workflow run: start, signal, and the repair operations. Each validates its request against the
+ * run's state and then emits events for the reducers in reducers.ts.
+ *
+ * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
+ */
+
+import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
+import { HandlerContext } from '../../entity/context.js'
+import { expectId, INTERNAL_CALLER } from '../../entity/definition.js'
+import { isEqualValue } from '../../entity/equality.js'
+import { expectPriority } from '../../limit/priority.js'
+import { expectLabels } from '../api/labels.js'
+import type { Edge, Graph } from '../graphs/graph.js'
+import { CHILD_ID_PREFIX } from '../graphs/graph.js'
+import { expectActive, expectOpen, type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { resetOf } from '../reducers/output-events.js'
+import { isReusableId, runCauseOf } from '../state/causes.js'
+import type { ChildTag, ParentLink } from '../state/child-protocol.js'
+import type { NodeState, SizedValue } from '../state/node.js'
+import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from '../state/permit-state.js'
+import {
+  actionAt,
+  actionsOf,
+  asKind,
+  dependentsOf,
+  downstreamOf,
+  isFunctionNode,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+  stopOf,
+  VALUES_BYTES_MAX,
+} from '../state/run.js'
+import { sizeLimitError, sizeOf, tooLarge } from '../state/sizes.js'
+import {
+  childrenOf,
+  hasCompensation,
+  hasFailed,
+  isInDoubt,
+  isOverdue,
+  isRefused,
+  isSafeToRetry,
+  retryWarningOf,
+  runsOnWorker,
+} from '../state/status.js'
+import { compensationChangedBy } from '../steps/compensation.js'
+import { descendantCauseOf, retryableItems, stuckChildren } from '../steps/stuck.js'
+
+/** A graph that has been validated, with the fields of `RunState` that depend on how it was started. */
+export interface BuiltGraph {
+  readonly graph: Graph
+  readonly versions: RunState['versions']
+  readonly inheritedCause?: string | undefined
+  readonly keyOrigin?: RunState['keyOrigin']
+  readonly priority?: RunState['priority']
+  readonly owner?: string | null | undefined
+  readonly labels?: RunState['labels']
+  readonly ancestorLimits?: RunState['ancestorLimits']
+  readonly parentScope?: RunState['parentScope']
+}
+
+const RESTARTS_MAX = 5
+const DEPTH_MAX = 16
+const ACTION_TYPES = ['task', 'step', 'command', 'child', 'map'] as const
+const NAMES_SHOWN = 20
+/** The latest time for which a signal can be scheduled: about the year 3000. */
+const TIME_MS_MAX = 32e12
+
+/**
+ * Starts the run, or does nothing if it was already started with an equal input. `build` supplies the graph, and is
+ * called only for a new run.
+ */
+export function start(
+  ctx: RunContext,
+  input: unknown,
+  fairnessKey: string,
+  build: () => BuiltGraph,
+  parent?: ParentLink,
+): void {
+  if (ctx.id.startsWith(CHILD_ID_PREFIX) && parent === undefined)
+    throw rejection(
+      'RESERVED_ID',
+      `ids that start with ${CHILD_ID_PREFIX} belong to child runs; use another id than ${ctx.id}`,
+    )
+  if (ctx.state.run !== undefined) {
+    if (isEqualValue(ctx.state.run.input, input) && isEqualValue(ctx.state.run.parent, parent)) return
+    const how = isEqualValue(ctx.state.run.parent, parent)
+      ? `with an input other than ${formatArgument(input)}`
+      : 'by another caller or step'
+    const problem = `run ${ctx.id} was already started ${how}`
+    throw rejection('ALREADY_STARTED', `${problem}; use another id, or the option reuseId once it has ended`)
+  }
+  if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
+  const { graph, versions, inheritedCause, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = build()
+  expectPriority(priority)
+  expectLabels(labels)
+  const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
+  if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
+  const stored = [graph, input, ...(versions ? [versions] : []), ...(labels ? [labels] : []), ...(ancestorLimits ?? [])]
+  const permitBytes = graph.nodes.reduce((sum, spec) => sum + permitBytesOf(spec, fairnessKey), 0)
+  const bytes = sizeOf('the graph and input', stored) + permitBytes
+  if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
+  const traceparent = HandlerContext.traceparentOf(ctx)
+  const sender = HandlerContext.senderOf(ctx)
+  const cause = runCauseOf(sender, ctx.state as RunEntityState, {
+    input,
+    fairnessKey,
+    owner: owner ?? undefined,
+    inheritedCause,
+  })
+  ctx.emit('started', {
+    at: ctx.nowMs,
+    cause,
+    graph,
+    fairnessKey,
+    value: input,
+    bytes,
+    ...(isReusableId(ctx.id) && { generation: sender.erasedRuns.generation }),
+    ...(versions && { versions }),
+    ...(keyOrigin && { keyOrigin }),
+    ...(priority && { priority }),
+    ...(owner && { owner }),
+    ...(labels && { labels }),
+    ...(ancestorLimits && { ancestorLimits }),
+    ...(parentScope && { parentScope }),
+    ...(parent && { parent }),
+    ...(traceparent && { traceparent }),
+  })
+}
+
+/** Returns the link to the entity that has sent `startChild`. */
+export function parentLink({ caller }: RunContext, depth: number, tag: unknown): ParentLink {
+  if (caller === INTERNAL_CALLER) throw rejection('RESERVED_ID', 'a child run can be started only by its parent')
+  if (depth > DEPTH_MAX)
+    throw rejection(
+      'TOO_DEEP',
+      `child runs are nested more than ${DEPTH_MAX} deep; use a loop in a workflow function instead of recursion`,
+    )
+  const slash = caller!.indexOf('/')
+  return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
+}
+
+/** A parent may stop its child before it learns that the chosen id belongs to another run, which must go on. */
+function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boolean {
+  return typeof tag === 'object' && tag?.generatedId !== undefined && !isEqualValue(parent?.tag, tag)
+}
+
+export const commands = {
+  signal(ctx: RunContext, name: string, data: { value: unknown; isEmpty: boolean }, atMs?: number): void {
+    expectArgument('at', atMs, 'a whole number or undefined')
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
+    // Through `w.optional`, a task would not be able to tell an empty signal from the timeout.
+    const value = data.isEmpty && node.spec.ms !== undefined ? true : data.value
+    if (node.bytes > 0 && node.status !== 'skipped' && isEqualValue(node.value, value)) return
+    expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
+    if (node.bytes > 0)
+      throw rejection(
+        'ALREADY_SIGNALED',
+        `signal ${name} was already sent with a different value; use override to change it`,
+      )
+    const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
+    if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
+      throw rejection(
+        'EXPIRED',
+        `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
+      )
+    }
+    ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
+  },
+
+  override(ctx: RunContext, name: string, value: unknown): void {
+    expectGraph(ctx, 'overridden')
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
+    expectOpen(ctx, run, `${name} cannot be overridden`)
+    if (node.bytes === 0)
+      throw rejection(
+        'INVALID_STATE',
+        `${name} is ${node.status} and has no value to override; override one of its inputs, or use signal or complete`,
+      )
+    const dependents = dependentsOf(run, baseEvent.node)
+    const running = dependents.find(({ status }) => status === 'running')
+    if (running !== undefined)
+      throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
+    // A pending node that has a value is a scheduled signal, which nothing has used yet.
+    if (
+      node.status !== 'pending' &&
+      !dependents.some((dependent) => ['pending', 'waiting'].includes(dependent.status) || hasFailed(dependent))
+    ) {
+      throw rejection(
+        'INVALID_STATE',
+        `overriding ${name} would have no effect: no pending or failed task depends on it`,
+      )
+    }
+    const map = dependents.find(
+      (each) =>
+        each.spec.type === 'map' &&
+        childrenOf(each)?.next &&
+        (each.spec.inputs[0] as Edge | undefined)?.node === node.number,
+    )
+    if (map !== undefined && !(Array.isArray(value) && value.length === childrenOf(map)?.total))
+      throw rejection(
+        'INVALID_STATE',
+        `${map.name} has started on the items of ${name}; give a list of the same length`,
+      )
+    const compensation = compensationChangedBy(run, baseEvent.node, value)
+    if (compensation !== undefined) {
+      const problem = `${compensation.name} would undo something other than what has been done with ${name}`
+      throw rejection('INVALID_STATE', `${problem}; keep the values that were used, or cancel the run`)
+    }
+    ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
+  },
+
+  restartFromInput(ctx: RunContext, name: string, value: unknown): void {
+    expectGraph(ctx, 'restarted with a value')
+    const { run, node, baseEvent } = findNode(ctx, name, ['restartInput'])
+    // The parent of a completed child has already used its result.
+    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be restarted")
+    const task = dependentsOf(run, baseEvent.node)[0]!
+    if (task.status !== 'completed' && task.status !== 'failed' && !hasFailed(task)) {
+      throw rejection(
+        'INVALID_STATE',
+        `${task.name} is ${task.status}; only a completed, retrying or stuck task can be restarted`,
+      )
+    }
+    if (asKind('wait', node).restarts === RESTARTS_MAX)
+      throw rejection('TOO_MANY_RESTARTS', `${name} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
+    for (const each of downstreamOf(run, baseEvent.node)) expectRestartable(each)
+    ctx.emit('restartedFromInput', { ...baseEvent, ...checkedValue(run, node, value) })
+  },
+
+  /** Retries the named step, or all failed steps. Returns how many were retried, counting each stuck child as one. */
+  retry(ctx: RunContext, name?: string, force?: boolean): number {
+    const run = requireRun(ctx)
+    if (name === undefined) {
+      // The SDK then starts the run over.
+      if (run.status === 'failed') expectOpen(ctx, run, 'its steps cannot be retried')
+      const count = retrySafeSteps(ctx, run)
+      // Tell the caller why nothing is retried.
+      if (count === 0) for (const node of nodesOf(run)) expectNoRepeatedEffect(node)
+      if (count === 0) for (const node of nodesOf(run)) expectNoDecisionBelow(ctx, run, node)
+      return count
+    }
+    const { node, baseEvent } = findAction(ctx, name)
+    if (isRefused(node)) {
+      ctx.emit('unpinned', baseEvent)
+      return 1
+    }
+    const children = retryStuckChildren(ctx, run, node)
+    if (children > 0) return children
+    expectNoStuckDescendant(ctx, run, node)
+    if (!hasFailed(node) && !isOverdue(node)) {
+      expectOpen(ctx, run, 'its steps cannot be retried')
+      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
+    }
+    // A handler can be fixed, and gets the same idempotency key again.
+    if (node.isResultLost && node.spec.type !== 'task' && node.spec.type !== 'step')
+      throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
+    if (force !== true) expectNoRepeatedEffect(node)
+    ctx.emit('retried', baseEvent)
+    return 1
+  },
+
+  complete(ctx: RunContext, name: string, value: unknown): void {
+    const { run, node, baseEvent } = findAction(ctx, name)
+    expectNoStuckDescendant(ctx, run, node)
+    if (isFunctionNode(run, node))
+      throw rejection(
+        'INVALID_STATE',
+        'a function cannot be completed manually; fix its code and retry it, restart it, or cancel it',
+      )
+    if (!hasFailed(node) && !isOverdue(node) && !(node.hasNoWorker && node.spec.type === 'task')) {
+      expectOpen(ctx, run, 'its steps cannot be completed')
+      throw rejection(
+        'INVALID_STATE',
+        `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
+      )
+    }
+    if (isInDoubt(node))
+      throw rejection('INVALID_STATE', `the run is finding out whether ${name} has committed; try again in a moment`)
+    const result = checkedValue(run, node, value)
+    if (runsOnWorker(node) && node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
+    ctx.emit('completed', { ...baseEvent, ...result })
+  },
+
+  cancel(ctx: RunContext, tag?: ChildTag): void {
+    const run = requireRun(ctx)
+    if (isForAnotherChild(run, tag)) return
+    if (run.status === 'cancelled') return
+    expectOpen(ctx, run, 'it cannot be cancelled')
+    if (stopOf(run) !== undefined) return
+    expectActive(ctx, run, 'it cannot be cancelled')
+    ctx.emit('cancelRequested', { at: ctx.nowMs })
+  },
+
+  terminate(ctx: RunContext, tag?: ChildTag): void {
+    const run = requireRun(ctx)
+    if (isForAnotherChild(run, tag)) return
+    if (run.status === 'terminated') return
+    expectOpen(ctx, run, 'it cannot be terminated')
+    ctx.emit('terminated', { at: ctx.nowMs })
+  },
+}
+
+/** Retries the failed steps and stuck children that need no decision, and returns their number. */
+export function retrySafeSteps(ctx: RunContext, run: RunState): number {
+  const failed = actionsOf(run).filter(isSafeToRetry)
+  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: node.number })
+  let count = failed.length
+  for (const node of nodesOf(run)) count += retryStuckChildren(ctx, run, node)
+  return count
+}
+
+function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
+  const { length } = retryableItems(run, node)
+  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: node.number, inChildren: true })
+  return length
+}
+
+function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
+  if (stuckChildren(run, node).some(([, repair]) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
+}
+
+/** A value or a decision concerns one particular step, so it is not passed on to descendants. */
+function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
+  const cause = descendantCauseOf(run, node)
+  if (cause === undefined) return
+  const name = `${cause.workflow}/${cause.id}`
+  const advice = `repair that run, and ${ctx.id} continues: see holdfast workflow describe '${name}'`
+  throw rejection('INVALID_STATE', `${node.name} waits for ${cause.step ?? 'a step'} of ${name}; ${advice}`)
+}
+
+function expectGraph(ctx: RunContext, verb: string): void {
+  if (requireRun(ctx).function === undefined) return
+  const problem = `${ctx.id} is a run of a workflow function, whose steps cannot be ${verb}`
+  throw rejection(
+    'INVALID_STATE',
+    `${problem}; use restart to run a step again, or retry or complete for a failed step`,
+  )
+}
+
+function expectNoRepeatedEffect(node: NodeState): void {
+  const warning = retryWarningOf(node)
+  if (warning === undefined) return
+  const advice = `complete ${node.name} by hand, or retry it by name with { force: true } or --force`
+  throw rejection('INVALID_STATE', `${warning}; ${advice}`)
+}
+
+/** A restart forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
+function expectRestartable(node: NodeState): void {
+  if (node.status === 'running' && node.spec.type !== 'task')
+    throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
+  if (node.startedAt !== undefined && hasCompensation(node))
+    throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
+}
+
+function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValue {
+  const bytes = sizeOf(`the value of ${node.name}`, value)
+  const sizeError = sizeLimitError(run, node, bytes)
+  if (sizeError !== null) throw sizeError
+  return { value, bytes }
+}
+
+function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec']['type'][]) {
+  const run = requireRun(ctx)
+  const candidates = nodesOf(run).filter(({ spec }) => types.includes(spec.type))
+  const node = candidates.find((each) => each.name === name)
+  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: node.number } }
+  const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
+  const what = types.length > 1 ? 'step' : types[0]!.replace('restartInput', 'restart input')
+  throw rejection(
+    'UNKNOWN_NAME',
+    `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`,
+  )
+}
+
+function findAction(ctx: RunContext, name: string) {
+  const { run, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+  return { run, node: actionAt(run, baseEvent.node), baseEvent }
+}

@@ -1,0 +1,133 @@
+/** Admits signals and updates to the inbox of a workflow function. */
+
+import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
+import { ValidationError } from '../../../../common/base/schema.js'
+import { expectId, expectName } from '../../entity/definition.js'
+import { hash } from '../../entity/rows.js'
+import { encode } from '../../entity/values.js'
+import type { StartSignal } from '../api/types.js'
+import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { addressKey, addressOfWait } from '../reducers/inbox.js'
+import { digest } from '../state/digest.js'
+import type { WaitNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import type { RunState } from '../state/run.js'
+import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
+import { sizeOf } from '../state/sizes.js'
+
+const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
+const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
+
+/** Signals that the function reads later, or never, must not keep out the one that it is waiting for. */
+const AWAITED_MAX = { signals: UNREAD_MAX.signals + 10, bytes: UNREAD_MAX.bytes + 16 * 1024 }
+/** One commit must be able to write the answers to all of them. */
+const OPEN_UPDATES_MAX = 250
+
+interface Signal {
+  readonly name: string
+  /** The data as it was sent, and as its schema has parsed it. */
+  readonly data: unknown
+  readonly value: unknown
+  readonly isEmpty?: boolean
+  readonly atMs?: number | undefined
+  readonly idempotencyKey: string | undefined
+  readonly question?: string | undefined
+}
+
+export function queueSignal(ctx: RunContext, signal: Signal): void {
+  const { name, data, value, isEmpty, atMs, idempotencyKey, question } = signal
+  const run = asFunctionRun(requireRun(ctx))
+  expectName('the name of the signal', name)
+  if (question !== undefined) expectId('question', question)
+  if (atMs) throw new ValidationError(`the signal ${name}`, [{ path: ['at'], message: AT_ADVICE }])
+  const key = idempotencyKey === undefined ? undefined : keyOf(name, idempotencyKey, [data, question])
+  if (key !== undefined && isRepeated(signal, key, run.function.signalKeys ?? [])) return
+  expectReceiver(ctx, run, { name, question })
+  const bytes = sizeInInbox(ctx, run, signal)
+  ctx.emit('signalQueued', {
+    at: ctx.nowMs,
+    name,
+    value,
+    bytes,
+    ...(isEmpty && { isEmpty }),
+    ...(question && { question }),
+    ...(key && { key }),
+  })
+}
+
+/** Whether the run has accepted a signal with this name and idempotency key. */
+export function hasReceived(run: RunState | undefined, { name, idempotencyKey }: StartSignal): boolean {
+  if (idempotencyKey === undefined) return false
+  const [id] = keyOf(name, idempotencyKey, null)
+  return run?.function?.signalKeys?.some(([each]) => each === id) === true
+}
+
+/** Returns the id under which the sender finds the answer. */
+export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempotencyKey: string }): string {
+  const { name, data, value, idempotencyKey } = update
+  const run = requireRun(ctx)
+  if (!isFunctionRun(run)) throw rejection('INVALID_STATE', `${ctx.id} is a run of a graph, which takes no updates`)
+  const { openUpdates, answeredUpdates } = run.function
+  expectName('the name of the update', name)
+  expectArgument('idempotencyKey', idempotencyKey, 'a string')
+  const key = keyOf(name, idempotencyKey, data)
+  const [id] = key
+  if (isRepeated(update, key, openUpdates) || isRepeated(update, key, answeredUpdates)) return id
+  expectReceiver(ctx, run, { name, isUpdate: true })
+  if (openUpdates.length >= OPEN_UPDATES_MAX)
+    throw rejection(
+      'TOO_MANY_SIGNALS',
+      `${ctx.id} has ${OPEN_UPDATES_MAX} unanswered updates; wait until it has answered some`,
+    )
+  const bytes = sizeInInbox(ctx, run, { ...update, isUpdate: true })
+  ctx.emit('signalQueued', { at: ctx.nowMs, name, value, bytes, isUpdate: true, update: id, key })
+  return id
+}
+
+function isRepeated({ name, idempotencyKey }: Signal, [id, dataHash]: SignalKey, known: readonly SignalKey[]): boolean {
+  const earlier = known.find(([each]) => each === id)
+  if (earlier === undefined) return false
+  if (earlier[1] === dataHash) return true
+  const problem = `the idempotency key ${formatArgument(idempotencyKey)} was used for a signal ${name} with other data`
+  throw rejection('ALREADY_SIGNALED', `${problem}; use a new key for each signal`)
+}
+
+/** Rejects what the function cannot be expected to read, so that the sender knows. */
+function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): void {
+  const { name, question, isUpdate } = address
+  const key = addressKey(address)
+  const index = indexOf(run)
+  const wait = openWaitFor(run, address)
+  // A function that is cleaning up may still wait for a signal.
+  if (wait === undefined) expectActive(ctx, run, `${isUpdate ? 'update' : 'signal'} ${name} is too late`)
+  if (question !== undefined) {
+    if (wait !== undefined && run.function.signals.every((each) => addressKey(each) !== key)) return
+    const problem = `${ctx.id} is not waiting for ${name} with the question ${formatArgument(question)}`
+    throw rejection('NOT_WAITING', `${problem}; it was answered, has timed out, or has not been asked`)
+  }
+  if (wait !== undefined || isUpdate || index.find('matched', ({ spec }) => addressOfWait(spec) === key)) return
+  if (index.find('listening', ({ spec }) => spec.target === name && spec.question !== undefined))
+    throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
+}
+
+function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
+  const key = addressKey(address)
+  return indexOf(run).find('listening', ({ spec, expiredAt }) => expiredAt === undefined && addressOfWait(spec) === key)
+}
+
+/** A full inbox rejects the signal. A message that waited for room would block a later `cancel` from the same sender. */
+function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
+  const { signals } = run.function
+  const { name, value, question = '' } = signal
+  const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
+  const bytes = sizeOf(`the signal ${name}`, [name + question, value])
+  const unreadBytes = signals.reduce((sum, each) => sum + each.bytes, bytes)
+  if (signals.length < max.signals && unreadBytes <= max.bytes) return bytes
+  const problem = `${ctx.id} would have ${signals.length + 1} unread signals of ${unreadBytes} bytes`
+  const expected = `expected at most ${UNREAD_MAX.signals} signals and ${UNREAD_MAX.bytes} bytes`
+  throw rejection('TOO_MANY_SIGNALS', `${problem}; ${expected}: send less data, or wait until it has read some`)
+}
+
+function keyOf(name: string, idempotencyKey: string, data: unknown): SignalKey {
+  return [digest(name, idempotencyKey), hash(encode([data]).join())]
+}

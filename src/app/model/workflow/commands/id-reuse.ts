@@ -1,0 +1,77 @@
+/**
+ * Starts a new run under the id of one that has ended. The entity and its log stay, so a repeated call is still
+ * recognized. The new run has a later `startedAt`, and so its own journal. It also has another cause, and so its own
+ * children and idempotency keys.
+ */
+
+import { HandlerContext } from '../../entity/context.js'
+import { isEqualValue } from '../../entity/equality.js'
+import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import type { Commit } from '../../entity/rows.js'
+import { NO_USES, withUse } from '../../entity/use-counts.js'
+import type { IdReuse } from '../api/types.js'
+import { type RunContext, rejection, requireRun, runReplaced } from '../reducers/context.js'
+import type { ParentLink } from '../state/child-protocol.js'
+import { hashOfHeldValue } from '../state/digest.js'
+import { indexOf } from '../state/node-index.js'
+import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import { isUndone, stepsNotUndone } from '../steps/compensation.js'
+
+/** Whether the policy covers the way in which a run has ended, or is certain to end. */
+export function allowsReuse(policy: IdReuse | undefined, run: RunState): boolean {
+  if (hasResult(run)) return policy === 'ifEnded'
+  return (policy === 'ifEnded' || policy === 'ifFailed') && (isFinished(run.status) || stopOf(run) !== undefined)
+}
+
+/** A repeated start replaces nothing. A parent may replace its own failed child, as a retry of its step must. */
+export function policyForChild(run: Pick<RunState, 'parent'>, link: ParentLink, asked: IdReuse | undefined): IdReuse {
+  if (isEqualValue(run.parent, link)) return 'never'
+  const isOwnChild = run.parent?.type === link.type && run.parent.id === link.id
+  return asked ?? (isOwnChild ? 'ifFailed' : 'never')
+}
+
+/** Removes the run if the policy allows it. The same command must then start the next one. */
+export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): boolean {
+  const { run, predecessor } = ctx.state as RunEntityState
+  if (run === undefined || !allowsReuse(policy, run)) return false
+  const { outboxBytes, revision } = HandlerContext.senderOf(ctx)
+  // The replies to the run's last messages would reach the steps of its successor.
+  if (!isFinished(run.status) || outboxBytes > 0)
+    throw rejection('INVALID_STATE', `${ctx.id} is ending, but still has work to do; start it again once it has ended`)
+  // Such a child may use the run's large values, which are deleted with it.
+  if (indexOf(run).total('independentChildren') > 0) {
+    const advice = 'wait for it or cancel it, or start such runs with ctx.send instead of ctx.child'
+    throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
+  }
+  const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
+  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput !== undefined, inputs })
+  return true
+}
+
+/** Removes a run that an operator starts over, and returns it. `startedAt` is that of the run that the caller has read. */
+export function replaceForRestart(ctx: RunContext, startedAt: number, force: boolean): RunState {
+  const run = requireRun(ctx)
+  if (run.startedAt !== startedAt || !allowsReuse('ifFailed', run))
+    throw rejection('INVALID_STATE', `${ctx.id} has already been started again`)
+  if (run.parent !== undefined) {
+    const parent = `${run.parent.type}/${run.parent.id}`
+    throw rejection('FINISHED', `${ctx.id} is ${run.status}, and only its parent ${parent} can start it again`)
+  }
+  if (!force && !isUndone(run)) {
+    const step = run.function?.firstEffect ?? stepsNotUndone(run)[0]?.name ?? 'its work'
+    const problem = `a new run would repeat ${step} with new idempotency keys, although it may have taken effect`
+    throw rejection('INVALID_STATE', `${problem}; to confirm, restart the run with { force: true } or --force`)
+  }
+  maybeReplace(ctx, 'ifFailed')
+  return run
+}
+
+export function replacesRun({ events }: Commit): boolean {
+  return events?.[0]?.[0] === 'replaced'
+}
+
+/** Returns a rejection if the run that started at this time has given way to another. */
+export function replacedOutcome(id: string, { run }: RunEntityState, startedAt: number | undefined): Outcome | null {
+  if (startedAt === undefined || run === undefined || run.startedAt === startedAt) return null
+  return rejectionOutcome(runReplaced(id))
+}

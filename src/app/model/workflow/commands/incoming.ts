@@ -1,0 +1,234 @@
+/** Turns the replies to a run's messages, and the outcomes of its children, into events. */
+
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { HandlerContext } from '../../entity/context.js'
+import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
+import { MESSAGE_EXPIRED, releaseOf } from '../../entity/receipts.js'
+import type { PendingMessage } from '../../entity/rows.js'
+import { LIMITER } from '../../limit/protocol.js'
+import { checked, definiteFailure, reportLateResult, reportStuck } from '../effects/outgoing.js'
+import { linkChildOutput } from '../effects/output.js'
+import { onLimiterResponse } from '../effects/permits.js'
+import { placeValue } from '../effects/results.js'
+import { describeFailure, fromStepError } from '../errors/failure.js'
+import { VERSION_CHANGED } from '../graphs/versions.js'
+import { type RunContext, requireRun } from '../reducers/context.js'
+import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from '../rows/large-values.js'
+import type { ChildOutcome, ChildTag, LateResultNotice, StuckReport } from '../state/child-protocol.js'
+import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from '../state/node.js'
+import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from '../state/run.js'
+import { sizeLimitError, sizeOf } from '../state/sizes.js'
+import { childrenOf, isActionNode, isRefused } from '../state/status.js'
+import { type ChildResult, childIdPrefixOf, generatedChildId, largeBytesOf } from '../steps/children.js'
+import { retrySafeSteps } from './commands.js'
+
+export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
+  if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
+  const run = requireRun(ctx)
+  const { node = -1 } = message
+  const step = run.nodes[node]
+  const endsRefusal =
+    step !== undefined && isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
+  if ((isActionNode(step) && step.hasNoWorker) || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node })
+  if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
+  const failure = failureOf(outcome)
+  if (failure === null) return
+  const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
+  // Repeating the old report could undo a later one.
+  if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
+  // All other messages are idempotent, and a rejection means that their receiver has ended.
+  if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
+  const event = openChildEvent(ctx, startTagOf(message), `${message.type}/${message.to}`)
+  if (event === null) return
+  if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
+    return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
+  // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
+  if (isUnknown && !isStopping(run, nodeAt(run, node))) resend(ctx, message)
+  else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
+}
+
+/** The command with which a child reports its outcome. */
+export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
+  if (event === null) return
+  const run = requireRun(ctx)
+  const node = asKind('children', run.nodes[event.node])
+  if (outcome.status === 'completed' && node.spec.collect === false)
+    return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
+  if ('error' in outcome) {
+    const { step, message } = outcome.error
+    const failed = {
+      ...event,
+      error: step ? `${step}: ${message}` : message,
+      failure: fromStepError(outcome.error),
+    }
+    if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
+    const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
+    return ctx.emit('childFailed', {
+      ...failed,
+      ...(outcome.isUndone && { isDefinite: true }),
+      ...(outcome.needsUndo && { needsUndo: true }),
+      ...(outcome.keyOrigin && { keyOrigin: outcome.keyOrigin }),
+      ...(outcome.repeatedSteps && { repeatedSteps: outcome.repeatedSteps }),
+      ...(isExpected && { isExpected }),
+    })
+  }
+  const result = checked(() => childResultOf(run, node, outcome))
+  if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
+  else ctx.emit('childCompleted', { ...event, ...result, ...placeValue(ctx, node, result) })
+}
+
+/** The command with which a child reports that it has begun to write output. */
+export function childWrote(ctx: RunContext, tag: ChildTag, startedAt?: number): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
+  if (event !== null) linkChildOutput(ctx, event, startedAt)
+}
+
+/** The command with which a child reports whether it is stuck. */
+export function childStuck(ctx: RunContext, report: StuckReport | null, tag: ChildTag): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
+  if (event === null) return
+  const { stuck } = asKind('children', requireRun(ctx).nodes[event.node]).children
+  if (report !== null) ctx.emit('childStuck', { ...event, report })
+  else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
+}
+
+/** The command with which a parent passes on a retry. It assumes success, so it needs a report even if nothing changes. */
+export function retryForParent(ctx: RunContext): void {
+  const run = requireRun(ctx)
+  if (run.parent === undefined || ctx.caller !== `${run.parent.type}/${run.parent.id}`) return
+  retrySafeSteps(ctx, run)
+  reportStuck(ctx, run)
+}
+
+/** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
+export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, tag: ChildTag): void {
+  const event = anyChildEvent(ctx, tag, ctx.caller ?? '')
+  if (event === null) return
+  const run = requireRun(ctx)
+  const { execution, resultIds } = actionAt(run, event.node)
+  const { resultId } = notice
+  // The message is repeated if its outcome is unknown.
+  if (resultIds?.includes(resultId)) return
+  // The outcome of a child that is still open will account for the effect.
+  const isHandled = notice.isHandled || openChildEvent(ctx, tag, ctx.caller ?? '') !== null
+  const error = `its result was not used by the child run ${notice.run}`
+  ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
+  reportLateResult(ctx, run, event.node, { ...notice, isHandled })
+}
+
+function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
+  const node = asKind('command', run.nodes[message.node ?? -1])
+  const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
+  if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
+  if (run.status === 'terminated') return
+  if (isExpired) return resend(ctx, message)
+  const event = { at: ctx.nowMs, node: node.number }
+  const failure = failureOf(outcome)
+  if (failure !== null) return ctx.emit('failed', { ...event, ...failure, dueAt: null })
+  const value = unwrapOutcome(outcome)
+  const bytes = checked(() => resultBytes(run, node, value))
+  if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
+  else ctx.emit('completed', { ...event, ...placeValue(ctx, node, { value, bytes }) })
+}
+
+function childResultOf(
+  run: RunState,
+  node: ChildrenNode,
+  { value, isSkipped }: { value: unknown; isSkipped?: true },
+): ChildResult {
+  const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
+  if (node.spec.type === 'map') return mapResultOf(run, node, sized(value))
+  return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
+}
+
+/** @throws HoldfastError if the results of the map would be too large together. */
+function mapResultOf(run: RunState, node: ChildrenNode, result: ChildResult): ChildResult {
+  const { bytes: heldBytes, largeBytes = 0 } = node.children
+  const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)
+  if (bytes > COLLECTED_BYTES_MAX) {
+    const advice = 'return less from each child, or pass collect: false'
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `the results of ${node.name} take over ${COLLECTED_BYTES_MAX} bytes; ${advice}`,
+    )
+  }
+  const needsPages = isLargeValue(result.value) || (bytes > INLINE_BYTES_MAX && !feedsCommand(run, node))
+  return needsPages ? { ...result, needsPages } : result
+}
+
+/** @throws HoldfastError if the run has no room for the value. */
+function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
+  // The results of a map are nested one level deeper than other values.
+  const bytes = sizeOf(`the result of ${node.name}`, [value])
+  const error = sizeLimitError(run, node, bytes + (childrenOf(node)?.bytes ?? 0))
+  if (error !== null) throw error
+  return bytes
+}
+
+/** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
+function openChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+  const { index, name, child } = identifyChild(tag, sender)
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = itemOf(name)
+  if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
+  const open = node.children.open.find(([each]) => each === item)
+  if (open === undefined) return null
+  const generatedId = generatedChildId(run, index, open)
+  return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: index, item, child } : null
+}
+
+/**
+ * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
+ * function's run, the event belongs to the function's own node.
+ */
+function anyChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+  const { index, name, child } = identifyChild(tag, sender)
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = itemOf(name)
+  if (run === undefined) return null
+  const hasLeft = node === undefined && run.function !== undefined
+  const isOwnChild = name.startsWith(childIdPrefixOf(run), name.indexOf('/') + 1)
+  if (!isOwnChild || !(hasLeft || node?.kind === 'children')) return null
+  return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
+}
+
+/** `sender` is a child's `workflow/id`. In the returned `name`, a chosen id is replaced with the generated one. */
+function identifyChild(tag: ChildTag, sender: string): { index: number; name: string; child: string } {
+  const idStart = sender.indexOf('/') + 1
+  const child = sender.slice(idStart)
+  if (typeof tag === 'number') return { index: tag, name: sender, child }
+  return { index: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
+}
+
+function startTagOf({ args: [_input, _fairnessKey, _depth, tag] }: PendingMessage): ChildTag {
+  return tag as ChildTag
+}
+
+function itemOf(childName: string): number {
+  return Number(childName.slice(childName.lastIndexOf('.') + 1))
+}
+
+function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null {
+  try {
+    unwrapOutcome(outcome)
+    return null
+  } catch (error) {
+    const { stack: _stack, ...failure } = { code: '', ...describeFailure(error) }
+    return { ...definiteFailure(failure), failure }
+  }
+}
+
+/** Sends a message again, with a new id and time. */
+function resend(ctx: RunContext, { type, to, name, args, receipt, node }: PendingMessage): void {
+  HandlerContext.senderOf(ctx).send({
+    type,
+    to,
+    name,
+    args,
+    ...(receipt && { receipt }),
+    ...(node !== undefined && { node }),
+  })
+}

@@ -1,0 +1,47 @@
+import { expectCaller } from '../../entity/definition.js'
+import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import type { ExpectedRun } from '../../entity/visitor.js'
+import { type RunContext, rejection, runReplaced } from '../reducers/context.js'
+import type { RunState } from '../state/run.js'
+
+/** The view that HTTP services read before they authorize a client. It is undefined if the run does not exist. */
+export function ownerOf({ run }: RunContext['state']): string | null | undefined {
+  return run === undefined ? undefined : (run.owner ?? null)
+}
+
+export function isExpectedRun({ owner, startedAt }: RunState, expected: ExpectedRun | undefined): boolean {
+  if (expected?.owner !== undefined && expected.owner !== (owner ?? null)) return false
+  return expected?.startedAt === undefined || expected.startedAt === startedAt
+}
+
+/** Returns a rejection if the id now belongs to another run than the one for which a request was authorized. */
+export function unexpectedRunOutcome(
+  { id, expectedRun }: { readonly id: string; readonly expectedRun?: ExpectedRun | undefined },
+  run: RunState | undefined,
+): Outcome | null {
+  return run === undefined || isExpectedRun(run, expectedRun) ? null : rejectionOutcome(runReplaced(id))
+}
+
+/**
+ * Returns the owner of the run that a start makes. An id keeps its owner when it is reused, so that nobody can replace
+ * another caller's run. Nor may a repeated start make a caller believe that somebody else's run is its own.
+ */
+export function ownerForStart({ id, state }: RunContext, owner: string | null | undefined): string | null | undefined {
+  if (typeof owner === 'string') expectCaller(owner)
+  const stored = ownerOf(state)
+  if (owner === undefined || stored === undefined || owner === stored) return owner ?? stored
+  throw rejection('ALREADY_STARTED', `run ${id} was already started by somebody else; use another id`)
+}
+
+/**
+ * A start that has replaced an owned run must name that owner. Otherwise a visitor could use an id first, and so come to
+ * own what the app starts under it.
+ */
+export function expectOwnerNamed(
+  { id, state }: RunContext,
+  { owner, requested }: Record<'owner' | 'requested', string | null | undefined>,
+): void {
+  const isNewRun = state.run === undefined
+  if (!isNewRun || typeof owner !== 'string' || requested !== undefined) return
+  throw rejection('ALREADY_STARTED', `run ${id} has an owner, which an id keeps; pass that owner, or use another id`)
+}

@@ -1,0 +1,133 @@
+/**
+ * Works out from a journal what a restart takes back (decision 0083). Commands are synchronous and cannot read the
+ * journal, so the caller does this, and the run accepts the plan only if its journal has not changed since.
+ */
+import { formatArgument } from '../../../../common/base/arguments.js'
+import type { JournalStep } from '../api/types.js'
+import type { NodeSpec } from '../graphs/graph.js'
+import { rejection } from '../reducers/context.js'
+import type { Redelivery } from '../reducers/restart-reducer.js'
+import { type JournalEntry, type StoredTurn, validTurns } from '../rows/journal.js'
+import { FUNCTION_NODE } from '../state/node.js'
+import { type FunctionRun, nodesOf } from '../state/run.js'
+
+const NAMES_SHOWN = 20
+
+export interface RestartPlan {
+  /** The journal on which the plan is based. */
+  readonly basis: { readonly startedAt: number; readonly round: number; readonly entries: number }
+  /** The step that the operator has named, if any, and the step after which the function asked for it. */
+  readonly step?: string
+  readonly askedAfter?: string
+  /** The index of the first withdrawn turn, and the number of the first withdrawn step. */
+  readonly firstEntry: number
+  readonly firstNumber: number
+  readonly redeliveries: readonly Redelivery[]
+  /** See `RestartedEvent.reopened`. */
+  readonly reopened: readonly number[]
+  /** Some of the withdrawn steps that the function has received, and that run again only if the restart is forced. */
+  readonly repeated: readonly string[]
+  /** The withdrawn steps that the function has received, and that may have added to the run's output. */
+  readonly writers: readonly string[]
+  /** The first withdrawn step with which a handler has received a signal or an update. */
+  readonly firstHandled: string | undefined
+}
+
+/** @throws RejectedError `UNKNOWN_NAME` if the function has not asked for the step in its current round. */
+export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], step: string | undefined): RestartPlan {
+  const turns = validTurns(entries)
+  const position =
+    step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
+  if (position < 0) throw unknownStep(turns, step!)
+  expectNoKeptReturn(turns.slice(0, position), step)
+  const withdrawn = turns.slice(position)
+  const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
+  const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
+  for (const [, turn] of withdrawn.slice(1)) expectNoKeptStepEnded(turn, asked)
+  const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
+  besideStep.delete(step!)
+
+  const numbers = nodesOf(run).flatMap(({ name, number }) => (asked.has(name) ? [number] : []))
+  const redeliveries: Redelivery[] = []
+  const repeated: string[] = []
+  const writers: string[] = []
+  for (const [entry, { outcome, shown, hasOutput }] of withdrawn) {
+    if (outcome === undefined) continue
+    const { step: name, node: number, error, cancelled } = outcome
+    const kind = asked.get(name)
+    if (kind === undefined) {
+      redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
+      continue
+    }
+    numbers.push(number)
+    if ((error ?? cancelled)?.mayHaveBeenApplied !== false && needsForce(kind, besideStep.has(name)))
+      repeated.push(name)
+    if (hasOutput) writers.push(name)
+  }
+
+  const { round, nextNumber } = run.function
+  const handled = withdrawn.find(([, { outcome }]) => outcome?.bytes && asked.get(outcome.step)?.type === 'handler')
+  return {
+    basis: { startedAt: run.startedAt, round, entries: entries.length },
+    ...(step !== undefined && { step }),
+    ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
+    firstEntry,
+    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...numbers),
+    redeliveries,
+    reopened: (firstTurn?.closes ?? []).filter((name) => !asked.has(name)).map((name) => closedWaitOf(run, name)),
+    repeated: repeated.slice(0, NAMES_SHOWN),
+    writers,
+    firstHandled: handled?.[1].outcome?.step,
+  }
+}
+
+/**
+ * Whether the operator must confirm that a step runs again. That holds for work which otherwise happens exactly once,
+ * and for work that is repeated only because it was asked for together with the named step.
+ */
+export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
+  if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
+  return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
+}
+
+/** A restart forgets the run's result, so the function must return again. */
+function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | undefined): void {
+  if (!kept.some(([, { ending }]) => ending === 'returned' || ending === 'continued')) return
+  throw rejection(
+    'INVALID_STATE',
+    `${step} is cleanup that began after the function had returned; restart from an earlier step`,
+  )
+}
+
+/** Only the first withdrawn turn is certain to get the same outcome again, and so may have ended a step that is kept. */
+function expectNoKeptStepEnded(
+  { cancels = [], closes = [] }: StoredTurn,
+  withdrawn: ReadonlyMap<string, unknown>,
+): void {
+  const kept = [...cancels, ...closes].find((name) => !withdrawn.has(name))
+  if (kept !== undefined) throw endedSince(kept)
+}
+
+/** Returns the number of a closed wait. The state has only the last few, and a restart's placeholder has no target. */
+function closedWaitOf(run: FunctionRun, name: string): number {
+  const node = nodesOf(run).find((each) => each.name === name && each.spec.target !== '')
+  if (node === undefined) throw endedSince(name)
+  return node.number
+}
+
+function endedSince(kept: string): Error {
+  return rejection(
+    'INVALID_STATE',
+    `${kept} was open at that point, and the function has ended it since; restart from ${kept}`,
+  )
+}
+
+function stepsOf({ steps }: StoredTurn): JournalStep[] {
+  return steps.filter(({ compensates }) => compensates === undefined)
+}
+
+function unknownStep(turns: ReturnType<typeof validTurns>, step: string): Error {
+  const names = turns.flatMap(([, turn]) => stepsOf(turn)).map(({ name }) => name)
+  const last = names.slice(-NAMES_SHOWN).join(', ') || 'none'
+  return rejection('UNKNOWN_NAME', `the function has no step ${formatArgument(step)}; its last steps are ${last}`)
+}

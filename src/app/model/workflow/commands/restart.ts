@@ -1,0 +1,145 @@
+/** The command that makes a workflow function take a turn again, and all that follow it. See decision 0083. */
+import { HandlerContext } from '../../entity/context.js'
+import { RejectedError } from '../../entity/outcome.js'
+import { discardIntent } from '../effects/intents.js'
+import { appendEntries } from '../jobs/turns.js'
+import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { outputNameOf } from '../reducers/output-events.js'
+import type { ActionNode, NodeState } from '../state/node.js'
+import {
+  type FunctionRun,
+  functionNodeOf,
+  hasResult,
+  isFunctionRun,
+  mayHaveOutput,
+  type RunState,
+} from '../state/run.js'
+import { hasCompensation, isActionNode, isInDoubt, isRunningInline, isRunningTask } from '../state/status.js'
+import { outcomeOf } from '../steps/compensation.js'
+import { functionSteps } from '../steps/function-steps.js'
+import { needsForce, type RestartPlan } from './restart-plan.js'
+
+/** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
+const RESTARTS_MAX = 10
+const NAMES_SHOWN = 5
+const HAS_MOVED_ON = 'has moved on since its journal was read'
+
+export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): void {
+  const run = requireFunction(ctx.id, requireRun(ctx))
+  expectRestartable(ctx, run, plan)
+  if (force !== true && run.function.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
+  const { step, firstEntry, firstNumber, redeliveries, reopened } = plan
+  const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
+  const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
+  for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
+  for (const node of kept) expectOutcomeKept(node)
+  if (force !== true) expectNoForgottenSignal(plan)
+  if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
+  for (const node of withdrawn) discardIntent(ctx, run, node)
+  // The names are used again, so readers must first discard what they have under them.
+  const writers = withdrawn.filter((node) => mayHaveOutput(run, node)).map(({ name }) => name)
+  for (const name of new Set([...plan.writers, ...writers]))
+    ctx.emit('outputReset', { step: outputNameOf(run, { name }) })
+  ctx.emit('restarted', {
+    at: ctx.nowMs,
+    ...(step !== undefined && { name: step }),
+    firstNumber,
+    redeliveries,
+    reopened,
+  })
+  appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
+}
+
+/** @throws RejectedError `INVALID_STATE` if the run is that of a graph. */
+export function requireFunction(id: string, run: RunState): FunctionRun {
+  if (isFunctionRun(run)) return run
+  throw rejection(
+    'INVALID_STATE',
+    `${id} is a run of a graph, so a restart needs the name of a restart input, and its value`,
+  )
+}
+
+function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: RestartPlan): void {
+  const { round, entries } = run.function
+  // The parent of a completed child has already used its result.
+  if (!hasResult(run) || run.parent || run.status === 'terminated')
+    expectActive(
+      ctx,
+      run,
+      'it cannot go back to a step; once a run without a parent has ended, restart it without a step',
+    )
+  // Retention may have begun to erase the journal.
+  else if (
+    run.status === 'completed' &&
+    ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs
+  )
+    throw rejection('FINISHED', `the retention period of ${ctx.id} is over, so it cannot be restarted`)
+  if (functionNodeOf(run).execution >= RESTARTS_MAX)
+    throw rejection('TOO_MANY_RESTARTS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
+  const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
+  if (!isSameJournal)
+    throw rejection('INVALID_STATE', `the function of ${ctx.id} ${HAS_MOVED_ON}; try again, or cancel the run`)
+}
+
+/** Whether a restart was rejected only because its plan is out of date. */
+export function isStalePlan(error: unknown): boolean {
+  return error instanceof RejectedError && error.message.includes(HAS_MOVED_ON)
+}
+
+function isRunning(what: string): Error {
+  const advice = 'wait until it has ended, or abort it with { force: true } or --force'
+  return rejection('INVALID_STATE', `${what} is running; ${advice}`)
+}
+
+/** A restart forgets the step, so the run must have nothing left to await or undo for it. */
+function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean): void {
+  const { name, status, spec, hasNoWorker } = node
+  if (isRunningTask(node) && !hasNoWorker && !force) throw isRunning(name)
+  // A handler can be aborted, but a command or a child run has yet to send its outcome to this step.
+  if (status === 'running' && spec.type !== 'step' && spec.type !== 'task') {
+    const advice = node.kind === 'children' ? ', or cancel its child runs' : ''
+    throw rejection('INVALID_STATE', `${name} is running; wait until it has ended${advice}`)
+  }
+  if ((mayHaveHadEffect(node) || isInlineAttemptAtWorker(run, node)) && hasCompensation(node)) {
+    const advice = 'restart from a later step, or cancel the run'
+    throw rejection('INVALID_STATE', `${name} would run twice, but be compensated only once; ${advice}`)
+  }
+}
+
+/** A result that arrives after the function has returned is dropped, unless a compensation needs it. */
+function expectOutcomeKept(node: NodeState): void {
+  if (node.delivery !== 'abandoned' || node.status !== 'completed' || hasCompensation(node)) return
+  if (node.spilledBytes !== undefined || node.outcomeEntry !== undefined) return
+  const problem = `the function has returned without the result of ${node.name}, which was not kept`
+  throw rejection('INVALID_STATE', `${problem}; restart from ${node.name}`)
+}
+
+function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
+  const isBesideStep = (node: NodeState) =>
+    step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
+  const held = withdrawn.filter((node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)))
+  const names = [...new Set([...repeated, ...held.map(({ name }) => name)])]
+  if (names.length === 0) return
+  const list = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ' and more' : '')
+  const problem = `the restart would repeat ${list}, which may have taken effect and was not undone`
+  throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
+}
+
+function expectNoForgottenSignal({ firstHandled }: RestartPlan): void {
+  if (firstHandled === undefined) return
+  const problem = `the restart would forget the signals and updates that handlers have received, from ${firstHandled} on`
+  throw rejection(
+    'INVALID_STATE',
+    `${problem}; confirm with { force: true } or --force, and send them again with new idempotency keys`,
+  )
+}
+
+function isInlineAttemptAtWorker(run: FunctionRun, node: NodeState): boolean {
+  return isRunningInline(node) && run.function.job !== undefined
+}
+
+function mayHaveHadEffect(node: NodeState): boolean {
+  if (!isActionNode(node) || node.startedAt === undefined) return false
+  // A task that has no worker now may have had one.
+  return isRunningTask(node) || isInDoubt(node) || outcomeOf(node).status !== 'failed'
+}

@@ -1,0 +1,337 @@
+import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
+import { durationMs } from '../../../../common/base/duration.js'
+import { type Schema, ValidationError } from '../../../../common/base/schema.js'
+import {
+  builtInEntity,
+  definitionOf,
+  type EntityDefinition,
+  type Handler,
+  retentionMs,
+  workflowsIn,
+} from '../../entity/definition.js'
+import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
+import type { PendingMessage } from '../../entity/rows.js'
+import { RUN_FORMAT } from '../../entity/run-format.js'
+import { validate } from '../../entity/schema.js'
+import { decode } from '../../entity/values.js'
+import { limitSpecsOf } from '../../limit/limit.js'
+import type { LimitSpec } from '../../limit/protocol.js'
+import type { GraphBuilder, Ref } from '../api/builder-types.js'
+import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from '../api/run-schemas.js'
+import type { AcceptedValues, Sent, SentSignals } from '../api/sent-types.js'
+import { optionsAndFunction, tasksIn } from '../api/task.js'
+import type { AnySignals, GraphOptions, Workflow } from '../api/types.js'
+import { type BuiltGraph, commands } from '../commands/commands.js'
+import { queueSignal, queueUpdate } from '../commands/function-signals.js'
+import {
+  childEnded,
+  childStuck,
+  childSucceededLate,
+  childWrote,
+  onSettled,
+  retryForParent,
+} from '../commands/incoming.js'
+import { LargeStarts } from '../commands/large-start.js'
+import { ownerOf, unexpectedRunOutcome } from '../commands/owner.js'
+import { restart } from '../commands/restart.js'
+import { startCommands } from '../commands/start-commands.js'
+import { fireDueTimers, withEffects } from '../effects/effects.js'
+import { permitGranted } from '../effects/permits.js'
+import { ASYNC_ADVICE, buildGraph, copyIntoRun } from '../graphs/builder.js'
+import { checkGraph, type Graph, invalid, type RunSettings } from '../graphs/graph.js'
+import {
+  applicablePins,
+  expectPinnedVersions,
+  taskVersions,
+  type VersionPins,
+  type Versions,
+  versionChanged,
+  versionsToPin,
+  workflowKey,
+} from '../graphs/versions.js'
+import { type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { reducers } from '../reducers/reducers.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from '../rows/large-values.js'
+import type { RunEntityState } from '../state/run.js'
+import { listingOf } from '../views/listing.js'
+import { warningOf } from '../views/run-views.js'
+
+const SHARDS_DEFAULT = 16
+
+/** The user's part of one version of a workflow. */
+interface WorkflowCode {
+  readonly workflowVersion: number
+  readonly runSchemas: RunSchemas
+  /** Calls the user's function. The caller must validate the result with `checkGraph`. */
+  graphOf(input: unknown): Graph
+}
+
+/** What a host has for building the graphs of one workflow. */
+interface HostedCode {
+  readonly codes: readonly WorkflowCode[]
+  readonly versions: () => Versions
+}
+
+/** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
+export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
+  /** The limits of every run, unless a function chooses them. */
+  readonly runLimits: readonly LimitSpec[] | undefined
+  readonly largeStarts: LargeStarts
+}
+
+/**
+ * Defines a graph: a workflow whose steps are all declared when a run starts. For async code, use {@link workflow}.
+ * `build` describes the steps of a run and returns its result: a `Ref`, a plain value or nothing.
+ *
+ * `build` is called when a run starts and is never replayed, so it need not be deterministic. It may loop and branch on
+ * the input. Each run stores its graph, so changing `build` affects only new runs.
+ *
+ * @example
+ * ```ts
+ * const quote = graph('quote', (w, items: string[]) => w.run(total, ...items.map((item) => w.run(price, item))))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function graph<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  build: (w: GraphBuilder, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
+/** Defines a graph with its own retention, version or number of shards. See {@link GraphOptions}. */
+export function graph<
+  Input = void,
+  Result = void,
+  Signals = AnySignals,
+  Name extends string = string,
+  RawInput = unknown,
+  RawSignals = unknown,
+>(
+  name: Name,
+  options: GraphOptions<Input, Signals> & AcceptedValues<RawInput, RawSignals>,
+  build: (w: GraphBuilder<Signals>, input: Input) => Result,
+): Workflow<
+  Sent<RawInput, Input>,
+  Result extends Ref<infer Value> ? Value : Result,
+  SentSignals<RawSignals, Signals>
+> & { readonly type: Name }
+export function graph(name: string, ...rest: unknown[]): Workflow {
+  const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
+  expectArgument('the options', options, 'an object')
+  const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
+  expectArgument("the graph's function", build, 'a function')
+  if (Reflect.get(build, Symbol.toStringTag) === 'AsyncFunction')
+    throw invalid(`the function of the graph ${name} is async; ${ASYNC_ADVICE}`)
+  return definition
+}
+
+/** Defines a graph or a workflow function. `graphFrom` gets a validated copy of a run's input. */
+export function defineWorkflow(
+  name: string,
+  options: GraphOptions,
+  graphFrom: (settings: RunSettings, input: unknown) => Graph,
+  functionSchemas: FunctionSchemas = {},
+): WorkflowDefinition {
+  const { input: inputSchema, output: _output, limit, ...others } = options
+  expectOptions(others, {
+    signals: 'an object or undefined',
+    version: 'a positive integer or undefined',
+    retention: 'a duration or undefined',
+    shards: 'a positive integer or undefined',
+    runTimeout: 'a duration or undefined',
+    onFailure: 'a string or undefined',
+  })
+  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait', runTimeout } = options
+  if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
+  const settings = {
+    version,
+    ...(onFailure === 'fail' && { onFailure }),
+    ...(runTimeout !== undefined && { timeoutMs: durationMs('runTimeout', runTimeout, { minMs: 1 }) }),
+  }
+  const runSchemas = runSchemasOf(options, functionSchemas)
+  const runLimits = typeof limit === 'function' ? undefined : limitSpecsOf(limit)
+  const graphOf = (given: unknown): Graph => {
+    const input = validate('the input', inputSchema, copyOf('the input', given))
+    const limits = typeof limit === 'function' ? chosenLimits(limit, input) : runLimits
+    return graphFrom(limits ? { ...settings, limits } : settings, input)
+  }
+  const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas }
+  const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
+  const definition: WorkflowDefinition = {
+    ...runEntity(name, shards, handlers),
+    largeStarts,
+    onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
+      withEffects(ctx, () => onSettled(ctx, message, outcome)),
+    warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
+    traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
+    generationOf: (state) => (state as RunEntityState).run?.generation,
+    checkExpectedRun: (state, id, expectedRun) =>
+      unexpectedRunOutcome({ id, expectedRun }, (state as RunEntityState).run),
+    listing: listingOf as NonNullable<EntityDefinition['listing']>,
+    retentionMs: retentionMs('retention', retention),
+    runLimits,
+    ...code,
+  }
+  return definition
+}
+
+/**
+ * Gives each workflow among a host's definitions the other versions that the host lists, and the versions of its tasks.
+ * `workerTaskIds` returns the tasks of all of the app's workers.
+ */
+export function withHostedVersions(
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  modules: readonly object[],
+  workerTaskIds: () => readonly string[],
+): ReadonlyMap<string, EntityDefinition> {
+  const workflows = workflowsIn(modules).map(workflowOf)
+  const newest = workflows.filter((each) => definitions.get(each.type) === each)
+  const localVersions = {
+    ...taskVersions(tasksIn(modules).keys()),
+    ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
+  }
+  // The host's own tasks were deployed with its functions, whereas other hosts may be ahead or behind.
+  const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
+  const result = new Map(definitions)
+  for (const definition of newest) {
+    const codes = workflows.filter(({ type }) => type === definition.type)
+    const { handlers, largeStarts } = commandsOf(definition.type, definition, { codes, versions })
+    const hosted: WorkflowDefinition = {
+      ...definition,
+      commands: runEntity(definition.type, definition.shards, handlers).commands,
+      largeStarts,
+    }
+    result.set(definition.type, hosted)
+  }
+  return result
+}
+
+function runEntity(name: string, shards: number, handlers: Record<string, Handler>): EntityDefinition {
+  return builtInEntity(
+    'workflow',
+    name,
+    {
+      version: RUN_FORMAT,
+      shards,
+      retention: 'forever',
+      initialState: (): RunEntityState => ({}),
+      events: reducers,
+    },
+    {
+      commands: handlers,
+      views: { owner: ownerOf },
+      timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
+    },
+  )
+}
+
+function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
+  const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
+  const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
+    // A function runs on the hosts, so its version is not the caller's to choose.
+    const given = sent?.isFunction ? undefined : sent
+    const code = codeOf(given?.version) ?? newest
+    // A caller's graph may have been built from an input that this host's schema does not accept.
+    const graph = given && !code.runSchemas.input ? given : code.graphOf(input)
+    checkGraph(graph)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions) }
+  }
+  const buildChild = (input: unknown, required: VersionPins): BuiltGraph => {
+    const pins = applicablePins(name, required)
+    const code = pins.workflow === undefined ? newest : codeOf(pins.workflow)
+    if (code === undefined) throw versionChanged(`its host lacks version ${pins.workflow} of the workflow ${name}`)
+    const graph = code.graphOf(input)
+    checkGraph(graph)
+    expectPinnedVersions(graph.nodes, pins, hosted.versions)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart) }
+  }
+  const largeStarts = new LargeStarts((input, child) =>
+    child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
+  )
+  const signalSchemaOf = (ctx: RunContext, signal: string) =>
+    (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
+  const parseSignal = (ctx: RunContext, signal: string, data: unknown) =>
+    parseData(`the signal ${signal}`, signalSchemaOf(ctx, signal), data)
+  const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
+  function sendSignal(
+    ctx: RunContext,
+    signal: string,
+    data: unknown,
+    atMs?: number,
+    idempotencyKey?: string,
+    question?: string,
+  ) {
+    const value = parseSignal(ctx, signal, data)
+    expectNoReference(value)
+    if (question !== undefined && requireRun(ctx).function === undefined)
+      throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
+    // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
+    const isEmpty = value === undefined || (value === null && signalSchemaOf(ctx, signal) === undefined)
+    if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, { value, isEmpty }, atMs)
+    expectDeclared(name, schemasOf(ctx), 'signals', signal)
+    queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question })
+  }
+  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
+    ...commands,
+    ...startCommands({
+      largeStarts,
+      buildRoot,
+      buildChild,
+      sendSignal: (ctx, signal) => sendSignal(ctx, signal.name, signal.data, undefined, signal.idempotencyKey),
+    }),
+    permitGranted,
+    childEnded,
+    childStuck,
+    childSucceededLate,
+    childWrote,
+    retryForParent,
+    restart,
+    signal: sendSignal,
+    update(ctx, update: string, data: unknown, idempotencyKey: string) {
+      expectDeclared(name, schemasOf(ctx), 'updates', update)
+      const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
+      const value = parseData(`the update ${update}`, schema, data)
+      expectNoReference(value)
+      return queueUpdate(ctx, { name: update, data, value, idempotencyKey })
+    },
+    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
+  }
+  const withTimer = Object.entries(all).map(([command, handler]) => {
+    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
+  })
+  return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
+}
+
+function parseData(what: string, schema: Schema | undefined, data: unknown): unknown {
+  return schema === undefined ? data : copyIntoRun('the data', validate(what, schema, data))
+}
+
+/** The run would try to load what such data refers to, and be stuck for good. */
+function expectNoReference(data: unknown): void {
+  if (isLargeValue(data))
+    throw new ValidationError('the data', [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
+}
+
+/** Calls the function that a workflow has as its `limit` option. */
+function chosenLimits(choose: (input: unknown) => unknown, input: unknown): readonly LimitSpec[] | undefined {
+  const chosen = protectBuiltIns(() => choose(copyOf('the input', input)))
+  if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
+  void (chosen as PromiseLike<unknown>).then(undefined, () => {})
+  throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
+}
+
+/** Deep-copies a run's input. A graph's function might mutate it, and repeated starts are compared with it. */
+function copyOf<T>(what: string, value: T): T {
+  return typeof value === 'object' ? decode(encodeRunValue(what, value, COLLECTED_BYTES_MAX)) : value
+}
+
+/**
+ * Returns a definition that can load any workflow's stored runs without its code, since all workflows share their
+ * reducers.
+ */
+export function genericWorkflow(name: string): EntityDefinition {
+  return definitionOf(graph(name, () => {}))
+}
+
+export function workflowOf(value: unknown): WorkflowDefinition {
+  if ((value as EntityDefinition | null)?.category === 'workflow') return value as WorkflowDefinition
+  throw invalidArgument('the workflow', value, 'a workflow definition or its name')
+}

@@ -1,0 +1,50 @@
+import { expectArgument } from '../../../../common/base/arguments.js'
+import type { AcceptedInput, Sent } from '../api/sent-types.js'
+import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'
+import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
+import type { GraphOptions, Workflow } from '../api/types.js'
+import { graph } from './definition.js'
+
+/**
+ * The options of {@link fn}: those of a task and those of a workflow. Three defaults differ: `maxAttempts` is 1,
+ * `onFailure` is `'fail'`, and `retention` is `'1d'`.
+ */
+export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
+
+/** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
+export interface Fn<Input = never, Result = unknown, RunInput = Input>
+  extends Task<[Input], Result>,
+    Workflow<RunInput, Result> {}
+
+/**
+ * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
+ * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again from the start if its
+ * host crashes. For code that resumes, use `workflow`.
+ *
+ * @example
+ * ```ts
+ * const greet = fn('greet', (ctx, name: string) => `Hello, ${name}`)
+ * console.log(await app.invoke(greet, 'Ada'))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function fn<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
+): Fn<Input, Result> & { readonly type: Name }
+/** Defines a function with its own timeout, retry policy or retention. See {@link FnOptions}. */
+export function fn<Input = void, Result = void, Name extends string = string, RawInput = unknown>(
+  name: Name,
+  options: FnOptions<Input> & AcceptedInput<RawInput>,
+  handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
+): Fn<Input, Result, Sent<RawInput, Input>> & { readonly type: Name }
+export function fn(name: string, ...rest: unknown[]): Fn {
+  const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
+  expectArgument('the options', options, 'an object')
+  const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
+  const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
+  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
+  const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
+  return { ...graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input)), ...step }
+}

@@ -1,0 +1,88 @@
+import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
+import { durationMs } from '../../../../common/base/duration.js'
+import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
+import type { AcceptedValues, Sent, SentSignals } from '../api/sent-types.js'
+import { functionTask, optionsAndFunction } from '../api/task.js'
+import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
+import { copyIntoRun } from '../graphs/builder.js'
+import { defineWorkflow } from './definition.js'
+
+const CONCURRENCY_DEFAULT = 1_000
+
+/**
+ * Defines a workflow, written as an ordinary async function. The result of each step is recorded, and after
+ * a crash or a long wait the function is replayed with those results.
+ *
+ * Code outside steps therefore runs again. It may use only the input, the results of steps and `ctx`, and may await
+ * only steps and promises made from them. A cancellation rejects the open steps with `CancelledError`.
+ *
+ * @example
+ * ```ts
+ * const remind = workflow('remind', async (ctx, user: string) => {
+ *   await ctx.step('welcome', () => mail.send(user, 'Welcome'))
+ *   const reply = await ctx.waitForSignal<string>('reply', { timeout: '3d' })
+ *   if (reply === undefined) await ctx.step('remind', () => mail.send(user, 'Are you there?'))
+ * })
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function workflow<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  handler: (ctx: WorkflowContext<Input>, input: Input) => PromiseLike<Result>,
+): Workflow<Input, Result> & { readonly type: Name }
+/** Defines a workflow with its own failure policy, signals or version. See {@link WorkflowOptions}. */
+export function workflow<
+  Input = void,
+  Result = void,
+  Signals = AnySignals,
+  Updates extends AnyUpdates = AnyUpdates,
+  Published = AnyPublished,
+  Name extends string = string,
+  RawInput = unknown,
+  RawSignals = unknown,
+>(
+  name: Name,
+  options: WorkflowOptions<Input, Signals, Updates, Published> & AcceptedValues<RawInput, RawSignals>,
+  handler: (ctx: WorkflowContext<Input, Signals, Updates, Published>, input: Input) => PromiseLike<Result>,
+): Workflow<Sent<RawInput, Input>, Result, SentSignals<RawSignals, Signals>, Updates, Published> & {
+  readonly type: Name
+}
+export function workflow(name: string, ...rest: unknown[]): Workflow {
+  const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
+  expectArgument('the options', options, 'an object')
+  const {
+    concurrency = CONCURRENCY_DEFAULT,
+    cleanupTimeout,
+    updates = {},
+    published = {},
+    ...workflowOptions
+  } = options
+  expectOptions(
+    { concurrency, updates, published },
+    { concurrency: 'a positive integer', updates: 'an object', published: 'an object' },
+  )
+  const cleanup = cleanupTimeout !== undefined && {
+    cleanupTimeoutMs: durationMs('cleanupTimeout', cleanupTimeout, { minMs: 1 }),
+  }
+  expectArgument('the workflow function', handler, 'a function')
+  if (handler.length > 2)
+    throw invalidArgument(`the number of parameters of ${name}`, handler.length, 'ctx and one input, such as an object')
+  const definition = defineWorkflow(
+    name,
+    workflowOptions,
+    (settings, input) => {
+      // A schema may transform the input or add a random default, so the run stores what it has made of it.
+      const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]
+      return {
+        nodes: [{ type: 'task', target: task.id, inputs }],
+        result: { node: 0 },
+        isFunction: true,
+        ...settings,
+        ...cleanup,
+      }
+    },
+    { updates, published },
+  )
+  const task = functionTask(name, { version: definition.workflowVersion, concurrency }, handler)
+  return { ...task, ...definition }
+}

@@ -1,0 +1,76 @@
+/** The rows and events that follow from the state of a function's run, in the same commit that changes the state. */
+
+import { HandlerContext } from '../../entity/context.js'
+import { encode } from '../../entity/values.js'
+import { isTask } from '../api/task.js'
+import { hasRemainingSteps } from '../reducers/advance-function.js'
+import type { RunContext } from '../reducers/context.js'
+import { journalKeys } from '../rows/journal.js'
+import { indexOf } from '../state/node-index.js'
+import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../state/run.js'
+import { hasCompensation } from '../state/status.js'
+import { stepErrorOf } from '../steps/errors.js'
+import { syncIntents } from './intents.js'
+import { journalOf, writeResultRow } from './results.js'
+
+/**
+ * The state holds this many bytes of results that are waiting to be delivered. The others get rows of their own, so
+ * whether parallel results fit does not depend on how soon a worker takes them.
+ */
+const READY_BYTES_MAX = 64 * 1024
+/** This keeps a commit small. Later ones move the rest. */
+const SPILLED_FAILURES_MAX = 100
+
+export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinished: boolean): void {
+  const state = run.function
+  syncIntents(ctx, run)
+  spillValues(ctx, run)
+  spillFailures(ctx, run)
+  if (isRoundOver(run)) startNextRound(ctx, run)
+  for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
+  if (wasFinished || !isFinished(run.status) || state.signals.length === 0) return
+  ctx.emit('signalsDiscarded', {
+    at: ctx.nowMs,
+    error: `the run has ended with ${state.signals.length} unread signals`,
+  })
+}
+
+/** Moves the newest results, which the function needs last. */
+function spillValues(ctx: RunContext, run: FunctionRun): void {
+  const isFull = () => indexOf(run).total('spillableBytes') > READY_BYTES_MAX
+  if (!isFull()) return
+  for (const number of run.function.ready.toReversed()) {
+    const node = nodeAt(run, number)
+    if (node.bytes === 0 || hasCompensation(node)) continue
+    writeResultRow(ctx, run, node, encode([node.value]))
+    ctx.emit('spilled', { node: number })
+    if (!isFull()) return
+  }
+}
+
+function spillFailures(ctx: RunContext, run: FunctionRun): void {
+  for (const node of indexOf(run).members('withFailureToSpill').slice(0, SPILLED_FAILURES_MAX)) {
+    HandlerContext.senderOf(ctx).write({
+      key: journalKeys.failure(journalOf(ctx, run), node.number),
+      value: encode(stepErrorOf(node)),
+      dedupKey: `failure ${run.startedAt} ${node.number} ${ctx.id}`,
+    })
+    ctx.emit('failureSpilled', { node: node.number })
+  }
+}
+
+function isRoundOver(run: FunctionRun): boolean {
+  const { ending, phase } = run.function
+  const isActive = run.stop === undefined && !isFinished(run.status)
+  return ending?.type === 'continued' && phase.name === 'closed' && isActive && !hasRemainingSteps(run)
+}
+
+/** A round uses the owner's newest version, unless a deploy has turned the function into a graph. */
+function startNextRound(ctx: RunContext, run: RunState): void {
+  const { definition } = HandlerContext.senderOf(ctx)
+  const code =
+    isTask(definition) && definition.isDurable
+      ? { version: definition.workflowVersion!, target: definition.id }
+      : { version: run.version, target: functionNodeOf(run).spec.target }
+  ctx.emit('continued', { at: ctx.nowMs, ...code })
+}

@@ -1,0 +1,50 @@
+/**
+ * The owner's side of transaction steps (decision 0093).
+ *
+ * A transaction step has an *intent row* exactly while it is running. The user's transaction commits only if that row
+ * exists, and puts its result into a *result row*. An attempt that ends without a result leaves the step *in doubt*. Its
+ * intent row is deleted by then, so nothing can commit any more, and the result row tells whether something has.
+ */
+import { HandlerContext } from '../../entity/context.js'
+import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import { encode } from '../../entity/values.js'
+import type { RunContext } from '../reducers/context.js'
+import type { NodeState, TransactionNode } from '../state/node.js'
+import { requiredIntentOf } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { asKind, type RunState } from '../state/run.js'
+
+/** Identifies a transaction step. Step numbers are never reused, not even in a later round. */
+export interface IntentId {
+  readonly run: EntityKey
+  readonly startedAt: number
+  readonly node: number
+}
+
+/** The result row holds a `SizedValue`. Unlike all other rows of a shard, it is written by a worker. */
+export function intentKey({ run, startedAt, node }: IntentId, row: 'intent' | 'result'): RowKey {
+  return keys.index(run.shard, 'intents', run.id, startedAt, node, row)
+}
+
+/** Writes and deletes rows, in the commit that starts or ends an attempt. */
+export function syncIntents(ctx: RunContext, run: RunState): void {
+  for (const node of indexOf(run).members('withStaleIntent')) {
+    const intent = requiredIntentOf(asKind('transaction', node))
+    writeRows(ctx, run, node, intent)
+    ctx.emit('intentChanged', { node: node.number, intent })
+  }
+}
+
+/** Deletes the rows of a step that a restart removes. It cannot commit afterwards, but may have committed before. */
+export function discardIntent(ctx: RunContext, run: RunState, node: NodeState): void {
+  if (node.kind === 'transaction' && node.intent !== 'none') writeRows(ctx, run, node, 'none')
+}
+
+function writeRows(ctx: RunContext, run: RunState, node: NodeState, intent: TransactionNode['intent']): void {
+  const sender = HandlerContext.senderOf(ctx)
+  const id = { run: sender.key, startedAt: run.startedAt, node: node.number }
+  const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
+    sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
+  write('intent', intent === 'open' ? encode(true) : null)
+  if (intent === 'none') write('result', null)
+}

@@ -1,0 +1,267 @@
+/**
+ * Sends the messages that a run's state calls for: commands to entities, starts and cancellations to children, and its
+ * outcome to its parent. Whatever does not fit into the outbox is sent by a later commit, such as the one that settles
+ * an earlier message.
+ */
+
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { HandlerContext } from '../../entity/context.js'
+import { expectId } from '../../entity/definition.js'
+import { isEqualValue } from '../../entity/equality.js'
+import type { TaskFailure } from '../api/types.js'
+import { isEdge } from '../graphs/graph.js'
+import type { VersionPins } from '../graphs/versions.js'
+import type { RunContext } from '../reducers/context.js'
+import { isLargeValue, scopeOf } from '../rows/large-values.js'
+import { childCauseOf } from '../state/causes.js'
+import {
+  type ChildOptions,
+  type ChildOutcome,
+  type LateResultNotice,
+  type ParentLink,
+  startChildMessage,
+} from '../state/child-protocol.js'
+import type { ActionNode, ChildrenNode } from '../state/node.js'
+import { hasOrders } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { heldLimitsOf } from '../state/permit-state.js'
+import { hasOutcome, hasResult, inputValues, missingResultOf, type RunState, resultOf } from '../state/run.js'
+import { sizeOf, tooLarge } from '../state/sizes.js'
+import { childId, childInput, childTag, nextItem } from '../steps/children.js'
+import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from '../steps/compensation.js'
+import { stuckReportOf } from '../steps/stuck.js'
+import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
+
+/** A parent stores the names of the steps that a retry would repeat, so their length is limited. */
+const STEP_NAMES_LENGTH_MAX = 100
+
+/** Returns whether messages are left that only need another commit. */
+export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
+  if (nextSender(run) === undefined) return false
+  const room = new OutboxRoom(HandlerContext.senderOf(ctx))
+  // A message that cannot be sent fails its step, which may give other steps something to send.
+  for (let hasSent = true; hasSent; ) {
+    hasSent = false
+    for (const node of indexOf(run).members('maySend')) {
+      while (hasMessageToSend(run, node) && maybeSend(ctx, room, run, node)) hasSent = true
+    }
+  }
+  return room.needsCommit
+}
+
+export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
+  const sender = HandlerContext.senderOf(ctx)
+  sender.send({ type, to: id, name: 'childEnded', args: [childOutcomeOf(sender.name, run), tag] })
+}
+
+/** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
+function isReportDue(name: string, run: RunState): boolean {
+  if (run.parent === undefined || hasOutcome(run)) return false
+  return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
+}
+
+/** Returns whether a report is left that only needs another commit. */
+export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
+  if (run.parent === undefined || (run.status !== 'stuck' && run.reported === undefined)) return false
+  const room = new OutboxRoom(HandlerContext.senderOf(ctx))
+  if (isReportDue(room.sender.name, run) && room.fits(0, run.parent.type, run.parent.id)) reportStuck(ctx, run)
+  return room.needsCommit
+}
+
+/** Tells the parent whether the run is stuck now. */
+export function reportStuck(ctx: RunContext, run: RunState): void {
+  if (run.parent === undefined || hasOutcome(run)) return
+  const { type, id, tag } = run.parent
+  const sender = HandlerContext.senderOf(ctx)
+  const report = stuckReportOf(sender.name, run)
+  sender.send({ type, to: id, name: 'childStuck', args: [report, tag] })
+  ctx.emit('stuckReported', { report })
+}
+
+/** Passes a late success in one of a run's steps on to its parent, if it has one. */
+export function reportLateResult(ctx: RunContext, run: RunState, step: number, notice: LateResultNotice): void {
+  if (run.parent === undefined) return
+  const { type, id, tag } = run.parent
+  const isHandled = notice.isHandled || handlesLateResult(run, step)
+  const args = [{ ...notice, isHandled }, tag]
+  HandlerContext.senderOf(ctx).send({ type, to: id, name: 'childSucceededLate', args })
+}
+
+/** The fields of an event for a failure that is known to have had no effect. */
+export function definiteFailure({ name, code, message }: Required<Pick<TaskFailure, 'name' | 'code' | 'message'>>) {
+  const error = message.startsWith(String(code)) ? message : `${code}: ${message}`
+  return { error, failure: { name, code, message }, isDefinite: true } as const
+}
+
+/** Returns the result of a size or argument check, or the error that it throws. */
+export function checked<T>(check: () => T): T | HoldfastError {
+  try {
+    return check()
+  } catch (error) {
+    if (error instanceof HoldfastError) return error
+    throw error
+  }
+}
+
+/** Returns the first node that has a message to send. */
+export function nextSender(run: RunState): ActionNode | undefined {
+  return indexOf(run).find('maySend', (node) => hasMessageToSend(run, node))
+}
+
+function hasMessageToSend(run: RunState, node: ActionNode): boolean {
+  if (node.kind !== 'children') return node.kind === 'command' && node.status === 'running' && !node.isSent
+  return hasOrders(node.children) || (node.status === 'running' && nextItem(run, node) !== null)
+}
+
+function maybeSend(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
+  if (node.kind !== 'children') return maybeSendCommand(ctx, room, run, node)
+  return hasOrders(node.children) ? maybeSendOrders(ctx, room, run, node) : maybeStartChild(ctx, room, run, node)
+}
+
+function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
+  const { sender } = room
+  const [to, ...args] = inputValues(run, node)
+  const event = { at: ctx.nowMs, node: node.number }
+  const bytes = checked(() => {
+    expectId(`the id of the ${node.spec.target}`, to)
+    const large = args.find(isLargeValue)
+    if (large !== undefined) throw tooLarge(`an argument of ${node.name}`, large.$largeValue.bytes, MESSAGE_BYTES_MAX)
+    return payloadBytes(`the arguments of ${node.name}`, args)
+  })
+  if (bytes instanceof HoldfastError) ctx.emit('failed', { ...event, ...definiteFailure(bytes), dueAt: null })
+  else if (!room.fits(bytes, node.spec.target, to as string)) return false
+  else {
+    sender.send({
+      type: node.spec.target,
+      to: to as string,
+      name: node.spec.command!,
+      args,
+      receipt: 'keep',
+      node: node.number,
+    })
+    ctx.emit('sent', event)
+  }
+  return true
+}
+
+function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
+  const { sender } = room
+  const item = nextItem(run, node)!
+  const input = childInput(run, node, item)
+  const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
+  if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
+  const id = childId(run, node.number, [item, node.jobNumber])
+  const event = { at: ctx.nowMs, node: node.number, item, child: id }
+  const inheritedCause = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
+  ctx.emit('childStarted', event)
+  if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
+  else {
+    const depth = (run.parent?.depth ?? 0) + 1
+    const labels = node.spec.labels === undefined ? run.labels : { ...run.labels, ...node.spec.labels }
+    const options = {
+      pins: pinsOf(run, node),
+      inheritedCause,
+      keyOrigin: node.children.keyOrigins?.find(([each]) => each === item)?.[1],
+      ...inheritedFrom(run),
+      ...(labels && { labels }),
+      ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
+      parentScope: scopeOf(sender.name, run),
+    }
+    const start = {
+      workflow: node.spec.target,
+      id,
+      input,
+      fairnessKey: run.fairnessKey,
+      depth,
+      tag: childTag(run, node, [item, node.jobNumber]),
+      ...options,
+    }
+    sender.send({ node: node.number, ...startChildMessage(start) })
+  }
+  return true
+}
+
+function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'owner' | 'ancestorLimits'> {
+  const { priority, owner } = run
+  const ancestorLimits = heldLimitsOf(run)
+  return {
+    ...(priority && { priority }),
+    ...(owner && { owner }),
+    ...(ancestorLimits.length > 0 && { ancestorLimits }),
+  }
+}
+
+function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
+  return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
+}
+
+/** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
+function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
+  const { sender } = room
+  const { spec, children } = node
+  const { toStop, toRetry = [] } = children
+  const isRetry = toRetry.length > 0
+  const stopName = run.status === 'terminated' ? 'terminate' : 'cancel'
+  const name = isRetry ? 'retryForParent' : stopName
+  let count = 0
+  for (const child of isRetry ? toRetry : toStop) {
+    if (!room.fits(0, spec.target)) break
+    sender.send({
+      type: spec.target,
+      to: childId(run, node.number, child),
+      name,
+      args: spec.childId === undefined ? [] : [childTag(run, node, child)],
+      node: node.number,
+    })
+    count++
+  }
+  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: node.number, count })
+  return count > 0
+}
+
+function childOutcomeOf(name: string, run: RunState): ChildOutcome {
+  if (!hasResult(run)) {
+    const status = run.status === 'terminated' ? run.status : run.stop!.status
+    const ended = { step: '', name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
+    const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
+    if (isUndone(run)) return { status, error, isUndone: true }
+    const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
+    // A function may take another path the next time, on which the same key would belong to another step.
+    const keepsKeys = needsUndo && run.function === undefined
+    // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
+    const repeated = stepsNotUndone(run).filter((step) => !keepsKeys || !hasRepeatableKey(step))
+    const { firstEffect } = run.function ?? {}
+    const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
+    return {
+      status,
+      error,
+      isUndone: false,
+      ...(needsUndo && { needsUndo }),
+      ...(keepsKeys && { keyOrigin: { cause: run.cause, startedAt: run.startedAt } }),
+      ...(names.length > 0 && { repeatedSteps: listOf(names) }),
+    }
+  }
+  if (run.function === undefined && missingResultOf(run) !== null)
+    return { status: 'completed', value: undefined, isSkipped: true }
+  const value = resultOf(run)
+  const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
+  if (bytes instanceof HoldfastError)
+    return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
+  return { status: 'completed', value }
+}
+
+/** A key depends on the arguments, and the result of another step may differ the next time. */
+function hasRepeatableKey({ spec }: ActionNode): boolean {
+  return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)
+}
+
+function listOf(names: readonly string[]): string {
+  const text = names.join(', ')
+  return text.length > STEP_NAMES_LENGTH_MAX ? `${text.slice(0, STEP_NAMES_LENGTH_MAX).toWellFormed()}…` : text
+}
+
+function payloadBytes(what: string, value: unknown): number {
+  const bytes = sizeOf(what, value)
+  if (bytes > MESSAGE_BYTES_MAX) throw tooLarge(what, bytes, MESSAGE_BYTES_MAX)
+  return bytes
+}

@@ -1,0 +1,75 @@
+/**
+ * Decides whose chunks belong to a run's output (decision 0092). The chunks are rows beside the run's log. The state
+ * only names each step's *writer*: the call of a handler whose chunks have followed the step's last reset.
+ *
+ * Invariant: if a step has a result, then its output since its last reset is all that the handler with that result has
+ * written, and nothing else.
+ */
+import { HandlerContext } from '../../entity/context.js'
+import type { RunContext } from '../reducers/context.js'
+import { outputNameOf, resetOf } from '../reducers/output-events.js'
+import { isReusableId } from '../state/causes.js'
+import type { OutputWriter, WorkerNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import { nodeAt, type RunState, workerNodeAt } from '../state/run.js'
+
+/** The fields of a `JobReport` that identify a call of a handler. */
+interface Reporter {
+  readonly host: string
+  readonly serial?: number
+}
+
+export function isWriter({ writer }: WorkerNode, { host, serial }: Reporter): boolean {
+  return writer?.host === host && writer.serial === serial
+}
+
+/** Whether the stream has all that a handler has written. Otherwise its step must not use its result. */
+export function hasCompleteOutput(node: WorkerNode, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
+  return output === undefined || (output === 'stored' && isWriter(node, reporter))
+}
+
+/** Makes a handler the writer of its step. */
+export function openOutput(ctx: RunContext, node: number, writer: OutputWriter): void {
+  const run = ctx.state.run as RunState
+  maybeResetOutput(ctx, run, workerNodeAt(run, node))
+  maybeTellParent(ctx, run)
+  ctx.emit('outputOpened', { node, writer })
+}
+
+/** Adds a link to a child's stream. */
+export function linkChildOutput(
+  ctx: RunContext,
+  child: { node: number; item: number; child: string },
+  startedAt: number | undefined,
+): void {
+  const run = ctx.state.run as RunState
+  const node = nodeAt(run, child.node)
+  const item = node.spec.type === 'child' ? {} : { item: child.item }
+  maybeTellParent(ctx, run)
+  ctx.emit('childWrote', {
+    step: outputNameOf(run, node),
+    workflow: node.spec.target,
+    id: child.child,
+    ...item,
+    ...(startedAt !== undefined && { startedAt }),
+  })
+}
+
+/** Tells readers to discard what a step has written, if it has written anything. */
+export function maybeResetOutput(ctx: RunContext, run: RunState, node: WorkerNode): void {
+  if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
+}
+
+/** Resets the output of the steps that have started again, or that a restart has made pending or skipped. */
+export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
+  for (const node of indexOf(run).members('withStaleOutput')) maybeResetOutput(ctx, run, node)
+}
+
+/** Precedes a run's first output. The message is delivered before the run's outcome, because messages keep their order. */
+function maybeTellParent(ctx: RunContext, { hasOutput, parent, startedAt }: RunState): void {
+  // A schedule gives its runs no tag, and has no stream.
+  if (hasOutput === true || parent === undefined || parent.tag === null) return
+  // A chosen id can belong to several runs in turn.
+  const args = isReusableId(ctx.id) ? [parent.tag, startedAt] : [parent.tag]
+  HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, name: 'childWrote', args })
+}

@@ -1,0 +1,168 @@
+/**
+ * Acquires and releases the permits of a run and its steps (decision 0090).
+ *
+ * Reducers only say who is waiting and who is working. `syncPermits` derives the messages from that after every handler,
+ * so the commit that ends an attempt in any way also releases its permits.
+ */
+
+import { HandlerContext } from '../../entity/context.js'
+import type { Outcome } from '../../entity/outcome.js'
+import type { PendingMessage } from '../../entity/rows.js'
+import { PRIORITY_DEFAULT } from '../../limit/priority.js'
+import { type AcquireReply, type Grant, LIMITER, type PermitRequest, type Release } from '../../limit/protocol.js'
+import { type RunContext, requireRun } from '../reducers/context.js'
+import { indexOf } from '../state/node-index.js'
+import { permitIndexOf } from '../state/permit-index.js'
+import {
+  awaitedLimitOf,
+  heldLimitsOf,
+  isNeeded,
+  isWaiter,
+  limitsOf,
+  type NeededLimit,
+  neededPermitsOf,
+  nextLimitOf,
+  selfDeadlock,
+  tagOf,
+  waitersOf,
+} from '../state/permit-state.js'
+import { nodeAt, type Permit, type RunEntityState, type RunState } from '../state/run.js'
+import { definiteFailure } from './outgoing.js'
+
+type WaitFailure = Parameters<typeof definiteFailure>[0]
+
+/** This keeps a commit small. The commits that settle these messages send the rest. */
+const MESSAGES_PER_COMMIT_MAX = 100
+
+/** Releases the permits that are no longer needed, and requests those that are missing. */
+export function syncPermits(ctx: RunContext, run: RunState): void {
+  if (!usesLimits(run)) return
+  const index = permitIndexOf(run)
+  const changed = index.changedHolders()
+  const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
+  // Each waiter asks for one limit at a time.
+  const idle = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
+  for (const permit of obsolete.splice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
+  for (const node of idle.splice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
+  index.clearChanges()
+  for (const node of [...obsolete.map((permit) => permit.node), ...idle]) index.markChanged(node)
+}
+
+/** Records that the work has begun. `node` is undefined for the run as a whole. */
+export function recordStart(ctx: RunContext, run: RunState, node: number | undefined): void {
+  for (const permit of unreportedStarts(run, node)) {
+    ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
+    // A permit that is only for a rate is now obsolete, and its release reports the start.
+    if (permit.grant?.hasConcurrency) send(ctx, permit.limit, 'start', [tagOf(run, permit)])
+  }
+}
+
+/** Returns the permits whose limiters have a rate, and have not been told that the work has begun. */
+export function unreportedStarts(run: RunState, node: number | undefined): Permit[] {
+  return neededPermitsOf(run, node).filter(({ grant, hasStarted }) => grant?.hasRate && !hasStarted)
+}
+
+/** The command with which a limiter grants a permit. Returns whether the run still wants it. */
+export function permitGranted(ctx: RunContext, tag: string, grant: Grant): boolean {
+  const permit = findPermit(ctx, tag)
+  if (permit === undefined || ctx.caller !== `${LIMITER.type}/${permit.limit}`) return false
+  if (permit.grant === undefined) ctx.emit('permitGranted', { at: ctx.nowMs, serial: permit.serial, grant })
+  return true
+}
+
+/** Handles a limiter's response to one of the run's messages. */
+export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMessage, outcome: Outcome): void {
+  const tag = args[0] as string
+  const permit = findPermit(ctx, tag)
+  if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') {
+    if (name === 'release' || permit !== undefined) send(ctx, to, name, args)
+    return
+  }
+  if (name !== 'acquire' || permit?.grant !== undefined) return
+  const reply = ('reply' in outcome ? outcome.reply : undefined) as AcquireReply | undefined
+  if (permit === undefined) {
+    // The release was sent before the position was known, and so cannot have removed a waiter from its row.
+    if (reply !== undefined && 'position' in reply) send(ctx, to, 'release', [tag, reply satisfies Release])
+    return
+  }
+  const event = { at: ctx.nowMs, serial: permit.serial }
+  if (reply === undefined) failRequest(ctx, permit, outcome)
+  else if ('grant' in reply) ctx.emit('permitGranted', { ...event, grant: reply.grant })
+  else ctx.emit('permitQueued', { ...event, position: reply.position })
+}
+
+/** Starts one waiter that has all its permits, or fails one that cannot get them. Returns whether there was one. */
+export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
+  if (!usesLimits(run)) return false
+  const held = heldLimitsOf(run)
+  for (const node of permitIndexOf(run).changedHolders()) {
+    if (!isWaiter(run, node)) continue
+    const event = { at: ctx.nowMs, ...(node !== undefined && { node }) }
+    const mayBeBlocked = node !== undefined && held.length > 0
+    const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
+    if (blocked !== undefined) {
+      const failure = definiteFailure(selfDeadlock(run.nodes[node!]!.name, blocked.id))
+      ctx.emit('failed', { at: ctx.nowMs, node: node!, ...failure, dueAt: null })
+      return true
+    }
+    if (!hasAllGrants(run, node) || nextLimitOf(run, node) !== undefined) continue
+    ctx.emit('admitted', event)
+    if (node === undefined) recordStart(ctx, run, undefined)
+    return true
+  }
+  return false
+}
+
+/** Most runs do not, and so need no index of permits. */
+function usesLimits(run: RunState): boolean {
+  return run.permits !== undefined || run.limits !== undefined || indexOf(run).changedWithLimits.size > 0
+}
+
+function hasAllGrants(run: RunState, node: number | undefined): boolean {
+  return neededPermitsOf(run, node).every(({ grant }) => grant !== undefined)
+}
+
+function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
+  const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
+  ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
+  const declaredAt = (node === undefined ? undefined : nodeAt(run, node).asked?.at) ?? startedAt
+  const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
+  send(ctx, id, 'acquire', [tagOf(run, run.permits!.at(-1)!), details])
+}
+
+function release(ctx: RunContext, run: RunState, permit: Permit): void {
+  const { limit, serial, mayHaveStarted, grant, position } = permit
+  const details: Release = { ...(mayHaveStarted && { mayHaveStarted }), ...(!grant && position && { position }) }
+  send(ctx, limit, 'release', [tagOf(run, permit), details])
+  ctx.emit('permitReleased', { at: ctx.nowMs, serial })
+}
+
+/** A limiter accepts every request, unless it has a fault. The waiter must then not wait unnoticed. */
+function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome): void {
+  const message = `the limit ${limit} could not be acquired: ${Object.values(outcome).join(': ')}`
+  failWaiter(ctx, node, { name: 'Error', code: 'LIMIT_FAILED', message })
+}
+
+/** Fails the steps that wait for this limit, or cancels the run if it does so as a whole. */
+export function failWaiters(ctx: RunContext, limit: string, failure: WaitFailure): void {
+  const run = requireRun(ctx)
+  const waiters = waitersOf(run).filter((node) => awaitedLimitOf(run, node) === limit)
+  for (const node of waiters.slice(0, MESSAGES_PER_COMMIT_MAX)) failWaiter(ctx, node, failure)
+}
+
+function failWaiter(ctx: RunContext, node: number | undefined, failure: WaitFailure): void {
+  if (node === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs, error: failure.message })
+  else if (requireRun(ctx).nodes[node]?.status === 'waiting')
+    ctx.emit('failed', { at: ctx.nowMs, node, ...definiteFailure(failure), dueAt: null })
+}
+
+function findPermit(ctx: RunContext, tag: string): Permit | undefined {
+  const { run } = ctx.state as RunEntityState
+  if (run === undefined) return undefined
+  const permit = permitIndexOf(run).get(Number(tag.split('.').at(-1)))
+  return permit !== undefined && tagOf(run, permit) === tag ? permit : undefined
+}
+
+function send(ctx: RunContext, limiter: string, name: string, args: readonly unknown[]): void {
+  HandlerContext.senderOf(ctx).send({ type: LIMITER.type, to: limiter, name, args })
+}

@@ -1,0 +1,77 @@
+/**
+ * A worker encodes the result of a step once, and the run writes it once (decision 0119).
+ *
+ * A graph keeps results in its state, so their events have them. A function reads them from its journal, so the bytes
+ * go straight into a row there, and the event has only their size.
+ */
+
+import { processWide } from '../../../../common/base/process-wide.js'
+import { HandlerContext } from '../../entity/context.js'
+import { decode, encode } from '../../entity/values.js'
+import { type RunContext, requireRun } from '../reducers/context.js'
+import { type JournalId, journalKeys } from '../rows/journal.js'
+import { isLargeValue } from '../rows/large-values.js'
+import { type ActionNode, NO_VALUE, type NodeState, type SizedValue } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import { asFunctionRun, type FunctionRun, isFunctionRun, type RunState } from '../state/run.js'
+import type { StepResult } from '../steps/action.js'
+
+/** A result up to this size is repeated in its event and its turn, which costs less than a row of its own. */
+const SMALL_RESULT_BYTES_MAX = 512
+/** A run keeps this much of its undelivered rows in memory, so that its function's job need not read them. */
+const CACHED_BYTES_MAX = 128 * 1024
+
+export interface EncodedResult {
+  /** The encoding of `[value]`, which is also the content of its row. */
+  readonly encoded: Uint8Array
+  /** What the value counts toward the run's size limit. */
+  readonly bytes: number
+  /** The value is a `LargeValue`. */
+  readonly isReference?: true
+}
+
+const cachedRows = processWide('cachedResultRows', new WeakMap<NodeState, Uint8Array>())
+
+export function encodedResultOf({ value, bytes }: SizedValue): EncodedResult {
+  return { encoded: encode([value]), bytes, ...(isLargeValue(value) && { isReference: true }) }
+}
+
+export function decodeResult(encoded: Uint8Array): unknown {
+  return decode<[unknown]>(encoded)[0]
+}
+
+/** Writes a result to the journal if it belongs there. Returns what its event must carry. */
+export function placeResult(
+  ctx: RunContext,
+  node: ActionNode,
+  { encoded, bytes, isReference }: EncodedResult,
+): StepResult {
+  const run = requireRun(ctx)
+  if (isReference || !getsRow(run, node, bytes)) return { value: decodeResult(encoded), bytes }
+  writeResultRow(ctx, asFunctionRun(run), node, encoded)
+  if (indexOf(run).total('spilledReadyBytes') + bytes <= CACHED_BYTES_MAX) cachedRows.set(node, encoded)
+  return { ...NO_VALUE, spilledBytes: bytes }
+}
+
+/** Like `placeResult`, for the reply of an entity or a child. */
+export function placeValue(ctx: RunContext, node: ActionNode, result: SizedValue): StepResult {
+  return getsRow(requireRun(ctx), node, result.bytes) ? placeResult(ctx, node, encodedResultOf(result)) : result
+}
+
+export function writeResultRow(ctx: RunContext, run: FunctionRun, { number }: NodeState, encoded: Uint8Array): void {
+  HandlerContext.senderOf(ctx).write({ key: journalKeys.value(journalOf(ctx, run), number), value: encoded })
+}
+
+export function cachedRowOf(node: NodeState): Uint8Array | undefined {
+  return cachedRows.get(node)
+}
+
+export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
+  return { run: HandlerContext.senderOf(ctx).key, startedAt: run.startedAt, round: run.function.round }
+}
+
+/** A compensation needs its step's result in the state, and a map collects its results there. */
+function getsRow(run: RunState, node: ActionNode, bytes: number): boolean {
+  if (!isFunctionRun(run) || run.stop !== undefined) return false
+  return bytes > SMALL_RESULT_BYTES_MAX && !node.isCompensated && node.spec.type !== 'map'
+}

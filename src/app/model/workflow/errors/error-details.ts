@@ -1,0 +1,109 @@
+/** Records what a `catch` block may ask of an error, apart from its name, message and causes. */
+import { isRecord } from '../../entity/equality.js'
+import { propertyOf } from '../../entity/error-tree.js'
+import { maskSecrets } from '../../entity/masking.js'
+import { decode, encodeStrictly } from '../../entity/values.js'
+import type { TaskFailure } from '../api/types.js'
+import { classNamesOf, impliedClassNames } from './error-classes.js'
+
+/** The fields of an error, its causes and its members share this much. */
+const FIELDS_BYTES_MAX = 4 * 1024
+/** The same for the names of their classes, markers and omitted fields. */
+const NAMES_LENGTH_MAX = 2 * 1024
+const FIELDS_MAX = 64
+/** The property in which a rebuilt error lists its omitted fields, so that they stay known if it is stored again. */
+export const OMITTED_FIELDS = Symbol.for('holdfast.omittedFields')
+
+type ErrorDetails = Pick<TaskFailure, 'classes' | 'markers' | 'fields' | 'omittedFields' | 'value'>
+
+/** Records the errors of one failure, within a common size limit. */
+export class ErrorDetailsRecorder {
+  #fieldBytesLeft = FIELDS_BYTES_MAX
+  #namesLengthLeft = NAMES_LENGTH_MAX
+
+  /** `recorded` has what is stored anyway. This never throws. */
+  detailsOf(thrown: unknown, recorded: TaskFailure): ErrorDetails {
+    try {
+      const isError = typeof propertyOf(thrown, 'stack') === 'string'
+      const copy = isError ? null : this.#copyIfFits(thrown)
+      if (copy !== null) return copy
+      return typeof thrown === 'object' && thrown !== null ? this.#detailsOfObject(thrown, recorded) : {}
+    } catch {
+      // The value is a proxy that throws.
+      return {}
+    }
+  }
+
+  #detailsOfObject(error: object, recorded: TaskFailure): ErrorDetails {
+    const classes = this.#namesThatFit(classNamesOf(error))
+    const markers = this.#namesThatFit(markersOf(error))
+    const fields: [string, unknown][] = []
+    const omitted: string[] = [...(Reflect.get(error, OMITTED_FIELDS) ?? [])]
+    for (const name of Object.keys(error).slice(0, FIELDS_MAX)) {
+      const value = propertyOf(error, name)
+      if (value === undefined || isRecordedElsewhere(name, value, recorded)) continue
+      const copy = this.#copyIfFits({ [name]: value })
+      if (copy === null) omitted.push(name)
+      else fields.push(...Object.entries(copy.value))
+    }
+    return {
+      ...(classes.join() !== impliedClassNames(recorded.name).join() && { classes }),
+      ...(markers.length > 0 && { markers }),
+      ...(fields.length > 0 && { fields: Object.fromEntries(fields) }),
+      ...(omitted.length > 0 && { omittedFields: this.#namesThatFit(omitted) }),
+    }
+  }
+
+  /** Returns null if the value cannot be stored, or is too large. */
+  #copyIfFits<T>(value: T): { value: T } | null {
+    try {
+      const bytes = encodeStrictly(value)
+      if (bytes.length > this.#fieldBytesLeft) return null
+      const copy = withoutSecrets(decode(bytes), 0) as T
+      this.#fieldBytesLeft -= bytes.length
+      return { value: copy }
+    } catch {
+      return null
+    }
+  }
+
+  #namesThatFit(names: readonly string[]): string[] {
+    const kept: string[] = []
+    for (const name of names) {
+      if (name.length >= this.#namesLengthLeft) continue
+      this.#namesLengthLeft -= name.length + 1
+      kept.push(maskSecrets(name).toWellFormed())
+    }
+    return kept
+  }
+}
+
+function isRecordedElsewhere(name: string, value: unknown, { code, status }: TaskFailure): boolean {
+  if (name === 'code') return code !== undefined
+  if (name === 'status') return value === status
+  if (name === 'errors') return Array.isArray(value)
+  return ['name', 'message', 'stack', 'cause'].includes(name)
+}
+
+function markersOf(error: object): string[] {
+  const symbols = Object.getOwnPropertySymbols(error).filter((symbol) => Reflect.get(error, symbol) === true)
+  return symbols.flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
+}
+
+/** The rows that hold a failure nest it further, and must stay within the encoder's limit. */
+const DEPTH_MAX = 32
+
+/** @throws Error if the value is nested too deeply, or has a secret that cannot be masked. */
+function withoutSecrets(value: unknown, depth: number): unknown {
+  if (depth > DEPTH_MAX) throw new Error('the value is nested too deeply')
+  const visit = (inner: unknown) => withoutSecrets(inner, depth + 1)
+  const visitEntry = ([key, inner]: [unknown, unknown]) => [visit(key), visit(inner)] as const
+  if (typeof value === 'string') return maskSecrets(value)
+  if (Array.isArray(value)) return value.map(visit)
+  if (value instanceof Set) return new Set([...value].map(visit))
+  if (value instanceof Map) return new Map([...value].map(visitEntry))
+  if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(visitEntry))
+  const text = value instanceof Uint8Array ? String.fromCharCode(...value) : ''
+  if (maskSecrets(text) !== text) throw new Error('the bytes contain a secret')
+  return value
+}

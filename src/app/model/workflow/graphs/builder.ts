@@ -1,0 +1,248 @@
+/** The builder with which a graph's function creates the graph of a run. */
+
+import {
+  canBeOptions,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../../common/base/arguments.js'
+import { parseDeadline } from '../../../../common/base/deadline.js'
+import type { Duration } from '../../../../common/base/duration.js'
+import { definitionOf, type EntityDefinition, expectId, type Handler } from '../../entity/definition.js'
+import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
+import { expectUnshared, type Owner } from '../../entity/isolation/shared-objects.js'
+import { decode } from '../../entity/values.js'
+import type { CompensationOptions, MapOptions, WaitForSignalOptions } from '../api/builder-types.js'
+import { expectLabels } from '../api/labels.js'
+import { expectIdReuse } from '../api/start-options.js'
+import { isTask } from '../api/task.js'
+import type { ChildRunOptions } from '../api/types.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue, exceedsLimit } from '../rows/large-values.js'
+import {
+  CHILD_ID_PREFIX,
+  type Edge,
+  type Graph,
+  invalid,
+  NODES_MAX,
+  type NodeInput,
+  type NodeSpec,
+  type RunSettings,
+  tooMany,
+} from './graph.js'
+
+export const ASYNC_ADVICE =
+  'it must build the graph synchronously: await inside tasks, or define async code with workflow()'
+const MAP_CONCURRENCY = { default: 100, max: 1_000 }
+
+/** Adds a node, whose inputs are `Ref`s or plain values. */
+export type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => unknown
+
+class Ref {
+  readonly nodes: readonly NodeSpec[]
+  readonly edge: Edge
+
+  constructor(nodes: readonly NodeSpec[], edge: Edge) {
+    this.nodes = nodes
+    this.edge = edge
+  }
+
+  // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
+  static {
+    const get = (plain: object, name: string | symbol) => {
+      const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
+      if (isProbe) return Reflect.get(plain, name)
+      throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
+    }
+    Object.setPrototypeOf(Ref.prototype, new Proxy({}, { get }))
+  }
+}
+
+/**
+ * Calls a graph's function with a `GraphBuilder`, and returns the graph that the function described.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
+ */
+export function buildGraph(build: Handler, settings: RunSettings, input: unknown): Graph {
+  const nodes: NodeSpec[] = []
+  const edgeOf = (ref: unknown): Edge => {
+    if (!(ref instanceof Ref))
+      throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
+    if (ref.nodes === nodes) return ref.edge
+    throw invalid(
+      `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
+    )
+  }
+  const owner = Symbol()
+  let copiedBytes = 0
+  const onCopied = (bytes: number) => {
+    copiedBytes += bytes
+    if (copiedBytes > COLLECTED_BYTES_MAX) throw exceedsLimit('the graph', copiedBytes, COLLECTED_BYTES_MAX)
+  }
+  const inputOf = (value: unknown): NodeInput =>
+    value instanceof Ref
+      ? edgeOf(value)
+      : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner, onCopied) }
+  let hasReturned = false
+  const add: AddNode = (spec, ...inputs) => {
+    if (hasReturned) throw invalid('the builder was used after its function returned; add all steps at once')
+    if (nodes.length === NODES_MAX) throw tooMany()
+    nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
+    return new Ref(nodes, { node: nodes.length - 1 })
+  }
+  const builder = Object.assign(stepBuilder(add), {
+    restartInput: (target: string) => add({ type: 'restartInput', target }),
+    optional(ref: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments('w.optional', extra, 'it takes one Ref, and the task gets undefined if that is skipped')
+      return new Ref(nodes, { ...edgeOf(ref), optional: true })
+    },
+    catch(ref: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments('w.catch', extra, 'write w.run(handler, w.catch(step))')
+      return add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node }))
+    },
+    after(...refs: unknown[]) {
+      const awaited = refs.map((ref) => new Ref(nodes, { ...edgeOf(ref), after: true }))
+      return stepBuilder((spec, ...inputs) => add(spec, ...inputs, ...awaited))
+    },
+    compensate(ref: unknown, options: CompensationOptions = {}) {
+      if (isTask(options as unknown))
+        throw invalid('w.compensate takes no task; write w.compensate(step).run(task, ...inputs)')
+      const compensates = edgeOf(ref).node
+      return compensationBuilder(add, { step: nodes[compensates]!, compensates, options })
+    },
+  })
+  const returned = protectBuiltIns(() => build(builder, input))
+  hasReturned = true
+  if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
+    void (returned as PromiseLike<unknown>).then(undefined, () => {})
+    throw invalid(`the graph's function returned a promise; ${ASYNC_ADVICE}`)
+  }
+  expectTimeoutPolicies(nodes)
+  return { nodes, result: inputOf(returned), ...settings }
+}
+
+/**
+ * Copies a value that user code has produced for a run, because the code may go on to change it.
+ *
+ * @throws HoldfastError if the value cannot be stored, or holds the changes of another run.
+ */
+export function copyIntoRun(what: string, value: unknown, owner?: Owner, onCopied?: (bytes: number) => void): unknown {
+  if (typeof value !== 'object') return value
+  const bytes = encodeRunValue(what, value, COLLECTED_BYTES_MAX)
+  onCopied?.(bytes.length)
+  expectUnshared(what, value, owner)
+  return decode(bytes)
+}
+
+/** Skipping is no safe default for a saga: an order that is never confirmed would complete, and keep the payment. */
+function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
+  const signal = nodes.find(({ type, ms, onTimeout }) => type === 'signal' && ms !== undefined && !onTimeout)
+  if (signal === undefined || nodes.every(({ compensates }) => compensates === undefined)) return
+  const advice = "add onTimeout: 'fail' to undo the run, or onTimeout: 'skip' to go on without undoing anything"
+  throw invalid(`the signal ${signal.target} can time out in a workflow that has compensations; ${advice}`)
+}
+
+/** `self` is what errors call the builder. */
+export function stepBuilder(add: AddNode, self = 'w') {
+  return {
+    run(task: unknown, ...inputs: unknown[]) {
+      if (!isTask(task)) throw invalidArgument(`the first argument of ${self}.run`, task, 'a task defined with task()')
+      if (task.isDurable) throw invalid(`${self}.run was given a workflow function; start it with ${self}.child`)
+      return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
+    },
+    call(entity: unknown, id: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments(`${self}.call`, extra, `write ${self}.call(Type, id).command(...args)`)
+      const { category, type: target, commands } = definitionOf(entity, `the first argument of ${self}.call`)
+      if (category !== 'entity')
+        throw invalid(`${self}.call was given the ${category} ${target}; expected an entity type`)
+      if (!(id instanceof Ref)) expectId(`the id of the ${target}`, id)
+      const method =
+        (command: string) =>
+        (...inputs: unknown[]) =>
+          add({ type: 'command', target, command }, id, ...inputs)
+      return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
+    },
+    child(workflow: unknown, input: unknown, ...rest: unknown[]) {
+      const hasOptions = rest[0] === undefined || canBeOptions(rest[0])
+      const [options = {}, ...extra] = hasOptions ? rest : [{}, ...rest]
+      expectNoExtraArguments(`${self}.child`, extra, ONE_VALUE)
+      return add({ type: 'child', ...childWorkflow(workflow), ...childSpecOf(options as ChildRunOptions) }, input)
+    },
+    map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
+      expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
+      const { concurrency = MAP_CONCURRENCY.default, collect = true } = options
+      if (concurrency > MAP_CONCURRENCY.max)
+        throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
+      return add({ type: 'map', ...childWorkflow(workflow), concurrency, ...(!collect && { collect }) }, items)
+    },
+    sleep: (time: Duration | Date) =>
+      add({ type: 'timer', target: 'sleep', ...parseDeadline('the duration of w.sleep', time) }),
+    waitForSignal(target: string, options: WaitForSignalOptions = {}) {
+      expectOptions(options, { timeout: 'a duration or a Date or undefined', onTimeout: 'a string or undefined' })
+      const { timeout, onTimeout } = options
+      if (onTimeout !== undefined && onTimeout !== 'skip' && onTimeout !== 'fail')
+        throw invalidArgument('onTimeout', onTimeout, "'skip' or 'fail'")
+      if (timeout === undefined && onTimeout) throw invalid(`the signal ${target} has onTimeout; give it a timeout too`)
+      if (timeout === undefined) return add({ type: 'signal', target })
+      return add({ type: 'signal', target, ...parseDeadline('timeout', timeout), ...(onTimeout && { onTimeout }) })
+    },
+  }
+}
+
+/** `compensates` is the index of `step`. */
+export function compensationBuilder(
+  addNode: AddNode,
+  { step, compensates, options }: { step: NodeSpec; compensates: number; options: CompensationOptions },
+  self = 'w',
+) {
+  expectOptions(options, { onUnknown: 'a string or undefined' })
+  const { onUnknown } = options
+  if (![undefined, 'wait', 'run', 'skip'].includes(onUnknown))
+    throw invalidArgument('onUnknown', onUnknown, "'wait', 'run' or 'skip'")
+  const add: AddNode = (spec, ...inputs) =>
+    void addNode({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs)
+  const { run, call, child } = stepBuilder(add, self)
+  const each = (workflow: unknown, ...extra: unknown[]) => {
+    expectNoExtraArguments('each', extra, 'the input of each child is an item of the map')
+    if (step.type !== 'map')
+      throw invalid(`each() compensates a map, but ${step.target} is a ${step.type}; use run, call or child`)
+    add({ type: 'map', ...childWorkflow(workflow), concurrency: step.concurrency!, collect: false })
+  }
+  return { run, call, child, each }
+}
+
+function childSpecOf(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId' | 'labels'> {
+  expectOptions(options, {
+    id: 'a string or undefined',
+    reuseId: 'a string or undefined',
+    labels: 'an object or undefined',
+  })
+  const { labels } = options
+  expectLabels(labels)
+  return { ...chosenId(options), ...(labels && { labels: { ...labels } }) }
+}
+
+function chosenId({ id, reuseId }: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId'> {
+  if (id === undefined && reuseId === undefined) return {}
+  if (id === undefined || id.startsWith(CHILD_ID_PREFIX))
+    throw invalidArgument('the id of the child', id, `an id that does not start with ${CHILD_ID_PREFIX}`)
+  expectId('the id of the child', id)
+  expectIdReuse(reuseId)
+  return { childId: id, ...(reuseId && { reuseId }) }
+}
+
+function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {
+  const definition = value as EntityDefinition | null
+  if (definition?.category === 'workflow') return { target: definition.type, version: definition.workflowVersion! }
+  throw invalidArgument('the child workflow', value, 'the result of workflow(), graph() or fn()')
+}
+
+/**
+ * Rejects a Ref directly inside an array or object. The encoder catches deeper ones too, but with a less helpful
+ * message.
+ */
+function withoutRefs(value: unknown): unknown {
+  const parts = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? Object.values(value) : []
+  if (!parts.some((part) => part instanceof Ref)) return value
+  throw invalid('a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument')
+}

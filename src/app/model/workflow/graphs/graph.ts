@@ -1,0 +1,181 @@
+/** The stored form of a run's graph, and its validation. */
+
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { expectName } from '../../entity/definition.js'
+import type { LimitSpec } from '../../limit/protocol.js'
+import type { IdReuse, Labels, StepType } from '../api/types.js'
+
+export const NODES_MAX = 1_000
+/** The limit on the items of a map, and on the total concurrency of a run's maps. */
+export const CHILDREN_MAX = 10_000
+/** Begins the generated ids of child runs. Only `startChild` accepts such an id, so no caller can take the place of a child. */
+export const CHILD_ID_PREFIX = '$'
+
+/**
+ * How often a task may take the same node as an argument. Each is a copy, and all must fit into one message to a
+ * worker.
+ */
+const REPEATS_MAX = 8
+const ACTIONS = 'a task, command, child or map'
+
+/** A dependency on another node. */
+export interface Edge {
+  /** The index of that node in the graph. */
+  readonly node: number
+  /** Set by `w.optional`: the dependency may be skipped. */
+  readonly optional?: true
+  /** Set by `w.after`: the dependency is awaited, but its value is not passed. */
+  readonly after?: true
+}
+
+export type NodeInput = Edge | { readonly value: unknown }
+
+export interface NodeSpec {
+  readonly type: Exclude<StepType, 'function'>
+  /**
+   * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
+   * the name of the step.
+   */
+  readonly target: string
+  /** The version of the workflow of a step's child runs. */
+  readonly version?: number
+  /** The first input of a command is the entity's id. */
+  readonly inputs: readonly NodeInput[]
+  /** The duration of a timer, or the timeout of a signal. */
+  readonly ms?: number
+  /** See `Deadline`. */
+  readonly notBefore?: number
+  readonly onTimeout?: 'skip' | 'fail'
+  /** The wait takes only the answer to this question. */
+  readonly question?: string
+  /** The handler takes updates, and not signals. */
+  readonly isUpdate?: true
+  /** The step belongs to `ctx.nonCancellable`, and goes on while its function unwinds. */
+  readonly isNonCancellable?: true
+  /** See `ChildRunOptions`. */
+  readonly childId?: string
+  readonly reuseId?: IdReuse
+  readonly labels?: Labels
+  readonly command?: string
+  /** The inline step is that of `ctx.transaction`. */
+  readonly isTransaction?: true
+  readonly concurrency?: number
+  readonly collect?: false
+  /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
+  readonly compensates?: number
+  /** The limits of which each attempt needs a permit. */
+  readonly limits?: readonly LimitSpec[]
+  /** See `CompensationOptions`. */
+  readonly onUnknown?: 'wait' | 'run' | 'skip'
+}
+
+/** The options of a workflow that each run stores. */
+export interface RunSettings {
+  readonly version: number
+  readonly onFailure?: 'fail'
+  readonly timeoutMs?: number
+  readonly cleanupTimeoutMs?: number
+  readonly limits?: readonly LimitSpec[]
+}
+
+export interface Graph extends RunSettings {
+  /** In topological order: every node comes after its inputs, so there are no cycles. */
+  readonly nodes: readonly NodeSpec[]
+  readonly result: NodeInput
+  /** The only node is a workflow function, which adds the others. */
+  readonly isFunction?: true
+}
+
+/**
+ * Validates a graph, which may have come from another process.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the invalid node.
+ */
+export function checkGraph({ nodes, result }: Graph): void {
+  if (nodes.length > NODES_MAX) throw tooMany()
+  const restartTasks = new Map<number, string>()
+  const names = nodeNames(nodes)
+  const sourceOf = (name: string, { node }: Edge): NodeSpec => {
+    if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
+    throw invalid(`${name} has an input that is not in the graph`)
+  }
+  for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
+    const name = names[index]!
+    if (type === 'signal' || type === 'restartInput') expectName('the name of a signal or restarted input', target)
+    if (name !== target && (type === 'signal' || type === 'restartInput')) {
+      throw invalid(`the name ${target} is used twice; each signal and restart input needs a unique name`)
+    }
+    if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
+    if (compensates !== undefined && !isAction(sourceOf(name, { node: compensates })))
+      throw invalid(`${name} compensates ${names[compensates]}, which has no effect; expected ${ACTIONS}`)
+    if (type === 'task' && onUnknown !== undefined)
+      throw invalid(`onUnknown does not apply to the task ${name}; check its last argument, the step's outcome`)
+    let ownRestartInput: number | undefined
+    for (const edge of inputs.filter(isEdge)) {
+      const source = sourceOf(name, edge)
+      if (edge.node >= index)
+        throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
+      if (type === 'catch' && !isAction(source))
+        throw invalid(`w.catch was given ${names[edge.node]}, which cannot fail; expected ${ACTIONS}`)
+      if (source.type !== 'restartInput' || ownRestartInput === edge.node) continue
+      const other = restartTasks.get(edge.node)
+      const owner = compensates === undefined ? type : 'compensation'
+      if (owner !== 'task') throw invalid(`the restart input ${source.target} belongs to a ${owner}; expected a task`)
+      if (other) throw invalid(`the restart input ${source.target} belongs to ${other} and ${name}; expected one task`)
+      if (ownRestartInput !== undefined)
+        throw invalid(`${name} has the restart inputs ${names[ownRestartInput]} and ${source.target}; expected one`)
+      ownRestartInput = edge.node
+      restartTasks.set(ownRestartInput, name)
+    }
+  }
+  const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
+  if (concurrency > CHILDREN_MAX)
+    throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
+  if (isEdge(result)) sourceOf('the result', result)
+  const unused = nodes.find(({ type }, index) => type === 'restartInput' && !restartTasks.has(index))
+  if (unused !== undefined) throw invalid(`the restart input ${unused.target} belongs to no task; pass it to one`)
+}
+
+function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {
+  const uses = new Uint8Array(names.length)
+  for (const { node, after } of inputs.filter(isEdge)) {
+    if (after) continue
+    uses[node]!++
+    if (uses[node]! > REPEATS_MAX) {
+      throw invalid(`${name} takes ${names[node]} more than ${REPEATS_MAX} times; pass it once`)
+    }
+  }
+}
+
+/** Gives each node a unique name: `price`, `price#2` and so on. */
+export function nodeNames(nodes: readonly NodeSpec[]): string[] {
+  const uses = new Map<string, number>()
+  return nodes.map(({ type, target, command }) => {
+    const fullName = command === undefined ? target : `${target}.${command}`
+    const name = type === 'task' ? target.slice(0, target.lastIndexOf('@')) : fullName
+    const use = (uses.get(name) ?? 0) + 1
+    uses.set(name, use)
+    return use === 1 ? name : `${name}#${use}`
+  })
+}
+
+/** Whether a node does work, and so can fail and be compensated. */
+export function isAction(spec: NodeSpec): boolean {
+  return spec.type === 'task' || spec.type === 'step' || spec.type === 'command' || hasChildren(spec)
+}
+
+export function hasChildren({ type }: NodeSpec): boolean {
+  return type === 'child' || type === 'map'
+}
+
+export function isEdge(input: NodeInput): input is Edge {
+  return 'node' in input
+}
+
+export function tooMany(): HoldfastError {
+  return invalid(`the graph has more than ${NODES_MAX} nodes; use w.map or w.child`)
+}
+
+export function invalid(message: string): HoldfastError {
+  return new HoldfastError('INVALID_ARGUMENT', message)
+}

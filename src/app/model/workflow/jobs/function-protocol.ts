@@ -1,0 +1,95 @@
+/** The messages between the job of a workflow function and the owner of its run. See decision 0083. */
+
+import type { TurnActions } from '../reducers/turn-actions.js'
+import type { StoredOutcome } from '../rows/journal.js'
+import type { StepKeys } from '../state/causes.js'
+import type { JobId, JobOutcome } from './jobs.js'
+
+/** The arguments of a function's job. They may come from a state that is not committed yet. */
+export interface FunctionStart {
+  /** The owner's claim on the shard. Only that claim accepts the job's first report. */
+  readonly claimId: string
+  readonly input: unknown
+  /** Whether an uncaught `StepFailedError` fails the run. */
+  readonly failsOnUncaught: boolean
+  readonly round: number
+  /** See `roundCauseOf`. */
+  readonly cause: string
+  /** The length of the journal. */
+  readonly entries: number
+  /** The first of the outcomes that the function has yet to receive. */
+  readonly ready: readonly ReadyOutcome[]
+  readonly isUnwinding: boolean
+}
+
+/** An outcome on its way to the function. */
+export interface ReadyOutcome extends StoredOutcome {
+  /** The value as an `EncodedResult`, in place of `value` or of a read of its row. */
+  readonly encoded?: Uint8Array
+}
+
+/** An attempt of an inline step, which the function's job must run. */
+export interface InlineAttempt {
+  readonly name: string
+  readonly jobId: JobId
+  readonly keys: StepKeys
+  readonly attempt: number
+  readonly deferrals?: number
+  readonly progress?: Uint8Array
+  /** See `Job.reportsStart`. */
+  readonly reportsStart?: true
+  readonly isCancelled?: true
+}
+
+/** What a job has to do, according to a committed state of its run. */
+export interface FunctionWork {
+  readonly ready: readonly ReadyOutcome[]
+  readonly isUnwinding: boolean
+  readonly attempts: readonly InlineAttempt[]
+  readonly isStopping: boolean
+}
+
+export interface TurnReport extends TurnActions {
+  readonly at: number
+  /** The step whose outcome the turn has delivered. It is missing in the first turn. */
+  readonly node?: number
+  /** The outcome is one of the results in the same report. */
+  readonly isEarly?: true
+}
+
+/** Why an execution cannot continue. */
+export interface FaultReport extends Extract<JobOutcome, { type: 'failed' }> {
+  /** The function has not caught the failure of this step. `withdraws` is the turn that delivered it, if committed. */
+  readonly uncaught?: { readonly step: string; readonly withdraws?: number }
+  /** The job has aborted inline steps, instead of waiting for their results. */
+  readonly abandonsSteps?: true
+}
+
+export interface FunctionReport {
+  readonly jobId: JobId
+  readonly host: string
+  readonly serial: number
+  readonly claimId: string
+  /** Counts the job's reports from 1. Only one is in flight at a time. */
+  readonly sequence: number
+  /** The length of the journal that `turns` continue. */
+  readonly entries: number
+  /** The encoded `JobReport`s of inline steps. */
+  readonly results: readonly Uint8Array[]
+  readonly turns: readonly TurnReport[]
+  /** An idle job runs no inline step, and ends unless the run has more work. A leaving job ends in any case. */
+  readonly state: 'busy' | 'idle' | 'leaving'
+  readonly fault?: FaultReport
+}
+
+/** The reply to a report, unless its job has been replaced. */
+export interface FunctionReply {
+  /** The length of the journal, by which the job can tell whether all its turns were committed. */
+  readonly entries: number
+  /** Null if the job has ended. */
+  readonly work: FunctionWork | null
+  /** The job has ended, and a later one will continue from the same journal. */
+  readonly isSuspended?: true
+  /** Says which of the run's limits a turn would have exceeded. */
+  readonly refusal?: string
+}

@@ -1,0 +1,105 @@
+/** What the owner of a run tells the job of its function: the outcomes to deliver, and the inline steps to run. */
+
+import { encode } from '../../entity/values.js'
+import { unreportedStarts } from '../effects/permits.js'
+import { cachedRowOf } from '../effects/results.js'
+import { deliverableSteps, signalFor } from '../reducers/inbox.js'
+import type { StoredOutcome } from '../rows/journal.js'
+import { roundCauseOf, stepKeysOf } from '../state/causes.js'
+import type { NodeState, WorkerNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type RunState } from '../state/run.js'
+import { isActionNode, isSettled } from '../state/status.js'
+import { outcomeOf } from '../steps/compensation.js'
+import { stepErrorOf } from '../steps/errors.js'
+import type { FunctionReply, FunctionReport, FunctionStart, InlineAttempt, ReadyOutcome } from './function-protocol.js'
+import { isCurrentJob } from './jobs.js'
+
+/** A job gets this many outcomes at a time, and takes no more turns for one report. */
+export const TURNS_PER_REPORT_MAX = 200
+
+export function functionStartOf(run: FunctionRun, claimId: string): FunctionStart {
+  const { round, entries, unwinding } = run.function
+  const ready = readyOutcomes(run)
+  // The row of a spilled value may not be committed yet, so its outcome waits for the reply to the first report.
+  const unread = ready.findIndex(({ isSpilled, encoded }) => isSpilled && encoded === undefined)
+  return {
+    claimId,
+    input: roundInputOf(run),
+    failsOnUncaught: run.onFailure === 'fail',
+    round,
+    cause: roundCauseOf(run),
+    entries,
+    ready: unread < 0 ? ready : ready.slice(0, unread),
+    isUnwinding: unwinding !== undefined,
+  }
+}
+
+export function roundInputOf(run: RunState): unknown {
+  const values = inputValues(run, functionNodeOf(run))
+  return values.length === 0 ? run.input : values[0]
+}
+
+export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: string): FunctionReply {
+  const { entries, unwinding } = run.function
+  if (!isCurrentJob(run, jobId)) {
+    const isSuspended = run.stop === undefined && !isFinished(run.status)
+    return { entries, work: null, ...(isSuspended && { isSuspended }) }
+  }
+  const work = {
+    ready: readyOutcomes(run),
+    attempts: indexOf(run)
+      .members('runningInline')
+      .map((node) => attemptOf(run, node)),
+    isUnwinding: unwinding !== undefined,
+    isStopping: run.stop !== undefined,
+  }
+  return { entries, work, ...(refusal && { refusal }) }
+}
+
+/** Returns the outcome of a step that has ended, as the function receives it and the journal stores it. */
+export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutcome {
+  const { name: step, number: node, status, outcomeEntry, spilledBytes, cancelReason } = ended
+  if (outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: outcomeEntry }
+  if (cancelReason !== undefined && status !== 'completed')
+    return { step, node, bytes: 0, cancelled: { reason: cancelReason, mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
+  if (isActionNode(ended) && status !== 'completed') {
+    const error = { ...stepErrorOf(ended), mayHaveBeenApplied: mayHaveBeenApplied(ended) }
+    return { step, node, bytes: 0, error, ...(ended.wholeFailure === 'spilled' && { isSpilled: true }) }
+  }
+  if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
+  const signal = signalFor(run, ended)
+  const { value, bytes } = signal ?? ended
+  if (signal?.isEmpty && ended.spec.ms !== undefined) return { step, node, bytes }
+  return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
+}
+
+function mayHaveBeenApplied(node: NodeState): boolean {
+  return isActionNode(node) && (!isSettled(node) || outcomeOf(node).status !== 'failed')
+}
+
+function readyOutcomes(run: FunctionRun): ReadyOutcome[] {
+  return deliverableSteps(run)
+    .slice(0, TURNS_PER_REPORT_MAX)
+    .map((number) => {
+      const node = nodeAt(run, number)
+      const outcome = storedOutcomeOf(run, node)
+      const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
+      return encoded === undefined ? outcome : { ...outcome, encoded }
+    })
+}
+
+function attemptOf(run: RunState, node: WorkerNode): InlineAttempt {
+  const { startedAt } = run
+  const { name, jobNumber, execution, failures, deferrals, progress } = node
+  return {
+    name,
+    jobId: { startedAt, node: node.number, jobNumber, execution },
+    keys: stepKeysOf(run, node),
+    attempt: failures + 1,
+    ...(node.spec.limits && unreportedStarts(run, node.number).length > 0 && { reportsStart: true }),
+    ...(deferrals > 0 && { deferrals }),
+    ...(node.cancelReason && { isCancelled: true }),
+    ...(progress && { progress: encode([progress.value]) }),
+  }
+}

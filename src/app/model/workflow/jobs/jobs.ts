@@ -1,0 +1,244 @@
+/**
+ * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
+ * may be running copies of the same job, and only one result is accepted.
+ */
+
+import { assertNever } from '../../../../common/base/assert.js'
+import { nominalBackoffMs } from '../../../../common/base/backoff.js'
+import { HandlerContext } from '../../entity/context.js'
+import { BACKOFF_DEFAULT } from '../api/task.js'
+import { withEffects } from '../effects/effects.js'
+import { reportLateResult } from '../effects/outgoing.js'
+import { hasCompleteOutput, isWriter, maybeResetOutput } from '../effects/output.js'
+import { recordStart, unreportedStarts } from '../effects/permits.js'
+import { decodeResult, type EncodedResult, placeResult } from '../effects/results.js'
+import { type RunContext, requireRun } from '../reducers/context.js'
+import type { ChunkBatch } from '../rows/output-rows.js'
+import type { Progress, WorkerNode } from '../state/node.js'
+import { actionAt, inputValues, LOSSES_UNTIL_SUSPECT, type RunState, undoneBy, workerNodeAt } from '../state/run.js'
+import { roomError, sizeLimitError } from '../state/sizes.js'
+import { runsOnWorker } from '../state/status.js'
+import { noWorkerMessage } from '../state/step-problems.js'
+import { outcomeOf } from '../steps/compensation.js'
+import type { AttemptFailure } from '../steps/errors.js'
+
+/** A task is stuck once it has been lost with its host this many times while running as a suspect. */
+const CRASHES_MAX = 3
+
+/** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
+export interface JobId {
+  readonly startedAt: number
+  readonly node: number
+  readonly jobNumber: number
+  readonly execution: number
+}
+
+/** A value that a handler returned, and that the step cannot use. `error` says why. */
+export interface LateResult {
+  readonly value: unknown
+  readonly error: string
+}
+
+export type JobOutcome = (
+  | ({ readonly type: 'completed' } & EncodedResult)
+  /** The handler returned after the run had stopped waiting for it. */
+  | ({ readonly type: 'late' } & LateResult)
+  /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
+  | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
+  /** Notices that leave the job open: it is about to start as a suspect, has progressed, or was aborted by a shutdown. */
+  | { readonly type: 'suspected' }
+  /** See `Job.reportsStart`. */
+  | { readonly type: 'started' }
+  /** See `WorkerNode.overdueOn`. */
+  | { readonly type: 'overdue' }
+  | { readonly type: 'progressed' }
+  | { readonly type: 'interrupted' }
+  /** The run has cancelled the job, and the handler has ended without a reliable outcome. */
+  | { readonly type: 'aborted' }
+  | { readonly type: 'skipped'; readonly error: string }
+) & {
+  /** Set if the handler returned, but the attempt has another outcome, because the result may be partial. */
+  readonly late?: LateResult
+  /** Set if the handler has written output: whether the run has acknowledged all of it. */
+  readonly output?: 'stored' | 'refused'
+}
+
+export interface JobReport {
+  readonly jobId: JobId
+  readonly host: string
+  /** Identifies the call of the handler on its host. It is missing if the worker has died. */
+  readonly serial?: number
+  readonly durationMs: number
+  readonly outcome: JobOutcome
+  readonly progress?: Progress
+  /** Output, which comes with the outcome 'progressed'. */
+  readonly chunks?: ChunkBatch
+}
+
+export function isNotice({ type }: JobOutcome): boolean {
+  return ['started', 'suspected', 'progressed', 'overdue', 'interrupted'].includes(type)
+}
+
+function isResult({ type }: JobOutcome): boolean {
+  return type === 'completed' || type === 'skipped'
+}
+
+/** Whether the run is still waiting for this job. */
+export function isCurrentJob(run: RunState | undefined, jobId: JobId): boolean {
+  const node = nodeOfJob(run, jobId)
+  return node?.status === 'running' && node.jobNumber === jobId.jobNumber
+}
+
+export function nodeOfJob(run: RunState | undefined, jobId: Pick<JobId, 'startedAt' | 'node'>): WorkerNode | undefined {
+  const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
+  return runsOnWorker(node) ? node : undefined
+}
+
+/** Whether a task was lost so often that it may be crashing its hosts. */
+export function isSuspect({ losses }: WorkerNode): boolean {
+  return losses >= LOSSES_UNTIL_SUSPECT
+}
+
+/** Whether a suspect may run beside others. It may not once it was lost while alone, or twice more among others. */
+export function mayJoinSuspects(node: WorkerNode): boolean {
+  return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
+}
+
+export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
+  const { compensates } = node.spec
+  const values = inputValues(run, node)
+  return compensates === undefined ? values : [...values, outcomeOf(undoneBy(run, node))]
+}
+
+/**
+ * Returns what should be committed of a report, or null. Of an obsolete job, only a success matters. `isSuperseded`
+ * says that the job was taken from this worker, and that another is running a copy of it.
+ */
+export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
+  const { jobId, outcome } = report
+  const node = nodeOfJob(run, jobId)
+  if (run === undefined || node === undefined || node.notice === outcome.type) return null
+  // A worker repeats its report if the reply is lost.
+  if (node.resultIds?.includes(resultIdOf(report))) return null
+  // A transaction has no late results. If it has committed, the run finds that out from its result row.
+  if (node.spec.isTransaction && !isCurrentJob(run, jobId)) return null
+  if (outcome.type === 'late') return node.spec.isTransaction ? null : report
+  if (outcome.type === 'started' && unreportedStarts(run, jobId.node).length === 0) return null
+  // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
+  const isUsable = isResult(outcome) ? hasCompleteOutput(node, report, outcome.output) : !isSuperseded
+  if (isCurrentJob(run, jobId) && isUsable) return report
+  if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
+  if (outcome.type !== 'completed') return null
+  // A job that was never reassigned has had one handler, so this repeats the report that completed it.
+  if (node.jobNumber === jobId.jobNumber && node.status === 'completed' && !node.isUncertain) return null
+  return {
+    ...report,
+    outcome: { type: 'late', value: decodeResult(outcome.encoded), error: 'the result is no longer needed' },
+  }
+}
+
+/** Emits the events for a report from `reportToRecord`, and schedules a retry if the task has attempts left. */
+export function recordReport(ctx: RunContext, report: JobReport): void {
+  const { jobId, host, durationMs, outcome, progress } = report
+  const run = requireRun(ctx)
+  const node = workerNodeAt(run, jobId.node)
+  const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
+  withEffects(ctx, () => {
+    // Reports are retried independently, so an older checkpoint can arrive after a newer one.
+    const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
+    if (isNewer && roomError(run, node, progress.bytes) === null)
+      ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
+    // This precedes the outcome, which may start the step's compensation.
+    const late = outcome.type === 'late' ? outcome : outcome.late
+    if (late !== undefined) {
+      const { value, error } = late
+      const resultId = resultIdOf(report)
+      ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
+      reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
+    }
+    if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, node)
+    recordOutcome(ctx, node, report)
+  })
+}
+
+function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): void {
+  const { jobId, host, durationMs, outcome } = report
+  const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
+  switch (outcome.type) {
+    case 'late':
+    case 'progressed':
+      return
+    case 'started':
+      return recordStart(ctx, requireRun(ctx), jobId.node)
+    case 'overdue':
+      if (node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
+      return
+    case 'suspected':
+    case 'interrupted':
+    case 'aborted':
+      return ctx.emit(outcome.type, baseEvent)
+    case 'skipped':
+      return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
+    case 'failed': {
+      const { delayMs = nominalBackoffMs(node.failures, BACKOFF_DEFAULT) } = outcome
+      const dueAt = node.failures + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
+      const { error, failure, killedHost, isDeferral, isDefinite, isResultLost } = outcome
+      return ctx.emit('failed', {
+        ...baseEvent,
+        error,
+        ...(failure && { failure }),
+        ...(killedHost && { killedHost }),
+        ...(isDeferral && { isDeferral }),
+        ...(isDefinite && { isDefinite }),
+        ...(isResultLost && { isResultLost }),
+        dueAt,
+      })
+    }
+    case 'completed': {
+      const resultId = resultIdOf(report)
+      const sizeError = sizeLimitError(requireRun(ctx), node, outcome.bytes)
+      if (sizeError === null) {
+        // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
+        const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
+        return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
+      }
+      const error = `${sizeError.code}: ${sizeError.message}`
+      return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId, isResultLost: true })
+    }
+    default:
+      return assertNever(outcome)
+  }
+}
+
+function resultIdOf({ host, serial }: JobReport): string {
+  return `${host}.${serial}`
+}
+
+/**
+ * Records that a job which may already have started is being dispatched again, or gives up its task if it keeps
+ * crashing its hosts.
+ */
+export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {
+  const baseEvent = { at: ctx.nowMs, node }
+  const { notice, crashes } = workerNodeAt(requireRun(ctx), node)
+  if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
+    return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
+  const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
+  withEffects(ctx, () => ctx.emit('failed', { ...baseEvent, error, dueAt: null }))
+}
+
+/** Ends a task of a stopping run that no worker has. */
+export function abortJob(ctx: RunContext, node: number, mayHaveStarted: boolean): void {
+  withEffects(ctx, () => ctx.emit('aborted', { at: ctx.nowMs, node, ...(!mayHaveStarted && { isDefinite: true }) }))
+}
+
+export function markNoWorker(
+  ctx: RunContext,
+  node: number,
+  { reason, mayHaveStarted = true }: { reason?: string; mayHaveStarted?: boolean },
+): void {
+  const error = reason ?? noWorkerMessage(actionAt(requireRun(ctx), node))
+  withEffects(ctx, () =>
+    ctx.emit('noWorker', { at: ctx.nowMs, node, error, ...(!mayHaveStarted && { isDefinite: true }) }),
+  )
+}

@@ -1,0 +1,60 @@
+/** The limits on what a turn may add to the state of its run. Each check describes the excess, or returns undefined. */
+
+import { CHILDREN_MAX, NODES_MAX } from '../graphs/graph.js'
+import type { NewStep, PublishedValue } from '../reducers/turn-actions.js'
+import type { TurnEvent } from '../reducers/turn-reducer.js'
+import type { NodeState } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import type { FunctionRun } from '../state/run.js'
+import { availableBytesOf } from '../state/sizes.js'
+import { hasCompensation } from '../state/status.js'
+
+const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }
+
+/** `delivered` is the step whose outcome the turn has received. */
+export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: NodeState): string | undefined {
+  const { steps = [], ending, published } = turn
+  const excess = published && excessOfPublished(run, published)
+  if (excess !== undefined || (steps.length === 0 && !ending?.bytes)) return excess
+  const leaving = delivered !== undefined && !hasCompensation(delivered) ? delivered : undefined
+  const problem =
+    excessOfSteps(run, turn, leaving) ?? excessOfMaps(run, steps, leaving) ?? excessOfBytes(run, turn, leaving)
+  const last = steps.at(-1)
+  return problem && `with ${last === undefined ? 'its result' : `the step ${last.name}`}, ${problem}`
+}
+
+/** The function's own node does not count, and the delivered steps that are retained have their own limit. */
+function excessOfSteps(
+  run: FunctionRun,
+  { steps = [], closes = [] }: TurnEvent,
+  leaving?: NodeState,
+): string | undefined {
+  const index = indexOf(run)
+  const open = index.total('nodes') - 1 - index.total('delivered')
+  const held = open + steps.length - closes.length - (leaving === undefined ? 0 : 1)
+  if (held <= NODES_MAX) return undefined
+  return `the function would have ${held} open steps and compensations; expected at most ${NODES_MAX}: use ctx.map, or start the steps in batches`
+}
+
+function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: NodeState): string | undefined {
+  const staying = indexOf(run).total('mapConcurrency') - (leaving?.spec.concurrency ?? 0)
+  const concurrency = steps.reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), staying)
+  if (concurrency <= CHILDREN_MAX) return undefined
+  return `the function's maps would have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`
+}
+
+function excessOfBytes(run: FunctionRun, { steps = [], ending }: TurnEvent, leaving?: NodeState): string | undefined {
+  const bytes = steps.reduce((sum, step) => sum + step.bytes, ending?.bytes ?? 0)
+  const available = availableBytesOf(run) + (leaving?.bytes ?? 0) + (leaving?.asked?.bytes ?? 0)
+  if (bytes <= available) return undefined
+  const advice = 'keep large data in the store and pass its key, or start fewer steps at once'
+  return `the function needs ${bytes} more bytes, but only ${available} are available in this run; ${advice}`
+}
+
+function excessOfPublished(run: FunctionRun, changed: readonly PublishedValue[]): string | undefined {
+  const sizes = new Map([...run.function.published, ...changed].map(({ name, bytes }) => [name, bytes]))
+  const bytes = [...sizes.values()].reduce((sum, each) => sum + each, 0)
+  if (sizes.size <= PUBLISHED_MAX.names && bytes <= PUBLISHED_MAX.bytes) return undefined
+  const expected = `expected at most ${PUBLISHED_MAX.names} values and ${PUBLISHED_MAX.bytes} bytes`
+  return `the function would publish ${sizes.size} values of ${bytes} bytes; ${expected}: publish a summary, or keep the data in an entity`
+}

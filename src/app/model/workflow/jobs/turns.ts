@@ -1,0 +1,147 @@
+/** Commits the turns of a function. Each becomes an event, which changes the run, and an entry of the journal. */
+
+import { HandlerContext } from '../../entity/context.js'
+import { isEqualValue } from '../../entity/equality.js'
+import { encode } from '../../entity/values.js'
+import type { GraphNode, JournalTurn } from '../api/types.js'
+import { journalOf } from '../effects/results.js'
+import type { RunContext } from '../reducers/context.js'
+import type { PublishedValue, TurnActions, UpdateAnswer } from '../reducers/turn-actions.js'
+import { REMEMBERED_KEYS_MAX, type TurnEvent } from '../reducers/turn-reducer.js'
+import { type JournalEntry, journalKeys, type PlainStep, type StoredTurn } from '../rows/journal.js'
+import type { NodeState } from '../state/node.js'
+import { permitBytesOf } from '../state/permit-state.js'
+import { type FunctionRun, mayHaveOutput, nodeAt } from '../state/run.js'
+import { isActionNode } from '../state/status.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
+import { nodeOf } from '../views/run-views.js'
+import type { FunctionReport, TurnReport } from './function-protocol.js'
+import { storedOutcomeOf } from './function-work.js'
+import { isCurrentJob } from './jobs.js'
+import { limitExceededBy } from './turn-limits.js'
+
+/**
+ * Commits turns until one is out of date, or would exceed a limit. Returns which limit, if any. `completed` has the
+ * inline steps whose results the run has taken from the same report.
+ */
+export function recordTurns(
+  ctx: RunContext,
+  run: FunctionRun,
+  report: FunctionReport,
+  completed: ReadonlySet<number>,
+): string | undefined {
+  const entries: StoredTurn[] = []
+  let refusal: string | undefined
+  for (const turn of report.turns) {
+    const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
+    if (!isOpen || !hasRecordedOutcome(run, turn, completed)) break
+    const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
+    const answers = newAnswersOf(run, turn)
+    const event = eventOf(run, turn, answers, ctx.nowMs)
+    refusal = limitExceededBy(run, event, delivered)
+    if (refusal !== undefined) break
+    entries.push(Object.assign(journalTurnOf(turn.at, turn), delivered && deliveryOf(run, delivered)))
+    if (answers.length > 0) writeAnswers(ctx, run, answers)
+    ctx.emit('resumed', event)
+  }
+  if (entries.length > 0) appendEntries(ctx, run, entries)
+  return refusal
+}
+
+/** Writes the row for entries that the state already counts. */
+export function appendEntries(ctx: RunContext, run: FunctionRun, entries: readonly JournalEntry[]): void {
+  const key = journalKeys.entries(journalOf(ctx, run), run.function.entries - entries.length)
+  HandlerContext.senderOf(ctx).write({ key, value: encode(entries) })
+}
+
+/** Returns the part of a turn that a replay compares, or needs to answer `ctx.patched`. */
+export function journalTurnOf(
+  at: number,
+  { steps, patches, cancels, closes, rejects, ending }: TurnActions,
+): Omit<JournalTurn, 'outcome'> {
+  return {
+    at,
+    steps: steps.map(({ name, spec, hash }) => ({
+      name,
+      type: spec.type as JournalTurn['steps'][number]['type'],
+      ...(hash && { hash }),
+      ...(spec.isTransaction && { isTransaction: true }),
+      ...(spec.compensates !== undefined && { compensates: steps[spec.compensates]!.name }),
+    })),
+    ...(patches.length > 0 && { patches }),
+    ...(cancels && { cancels }),
+    ...(closes && { closes: closes.map(({ name }) => name) }),
+    ...(rejects && { rejects }),
+    ...(ending && { ending: ending.type }),
+  }
+}
+
+/** Whether the outcome that a turn has received is the one that the run has. */
+function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, completed: ReadonlySet<number>): boolean {
+  if (node === undefined) return needsFirstTurn(run.function)
+  return run.nodes[node]?.delivery === 'ready' && (!isEarly || completed.has(node))
+}
+
+function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAnswer[], at: number): TurnEvent {
+  const { node, cancels, closes, warnings, ending, isCleaningUp } = turn
+  const steps = turn.steps.map(({ name, spec, bytes, cause, isRefused }) => ({
+    name,
+    spec,
+    bytes: bytes + permitBytesOf(spec, run.fairnessKey),
+    ...(cause && { cause }),
+    ...(isRefused && { isRefused }),
+  }))
+  const published = turn.published?.filter((each) => !isPublished(run, each)) ?? []
+  return {
+    at,
+    ...(node !== undefined && { node }),
+    ...(steps.length > 0 && { steps }),
+    ...(cancels && { cancels }),
+    ...(closes && { closes }),
+    ...(answers.length > 0 && { answered: answers.map(({ update }) => update) }),
+    ...(published.length > 0 && { published }),
+    ...(warnings && { warnings }),
+    ...(ending && { ending }),
+    ...(isCleaningUp && { isCleaningUp }),
+  }
+}
+
+/** After a replay, a function reports all its values again. */
+function isPublished(run: FunctionRun, { name, value }: PublishedValue): boolean {
+  return run.function.published.some((each) => each.name === name && isEqualValue(each.value, value))
+}
+
+/** After a restart, a handler may answer an update for the second time. The first answer stands. */
+function newAnswersOf(run: FunctionRun, { answers = [] }: TurnReport): UpdateAnswer[] {
+  return answers.filter(({ update }) => run.function.openUpdates.some(([id]) => id === update))
+}
+
+/** Also deletes the answers that the run is about to forget. */
+function writeAnswers(ctx: RunContext, run: FunctionRun, answers: readonly UpdateAnswer[]): void {
+  const { answeredUpdates } = run.function
+  const write = (update: string, value: Uint8Array | null) => {
+    const key = journalKeys.answer(journalOf(ctx, run), update)
+    HandlerContext.senderOf(ctx).write({ key, value, dedupKey: `answer ${run.startedAt} ${update} ${ctx.id}` })
+  }
+  const excess = Math.max(0, answeredUpdates.length + answers.length - REMEMBERED_KEYS_MAX)
+  for (const [update] of answeredUpdates.slice(0, excess)) write(update, null)
+  for (const { update, outcome } of answers) write(update, outcome)
+}
+
+/** Returns what the journal keeps of a step that is about to leave the state. */
+function deliveryOf(run: FunctionRun, node: NodeState): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
+  return {
+    outcome: storedOutcomeOf(run, node),
+    shown: shownOf(run, node),
+    ...(mayHaveOutput(run, node) && { hasOutput: true }),
+  }
+}
+
+function shownOf(run: FunctionRun, node: NodeState): GraphNode | PlainStep {
+  const { spec, status, updatedAt, startedAt = updatedAt, asked } = node
+  const tookOneAttempt = isActionNode(node) && node.failures === 0 && !node.isUncertain && !node.hasLateResult
+  if (spec.type === 'step' && status === 'completed' && tookOneAttempt)
+    return [startedAt, updatedAt, asked?.after ?? null]
+  const { value: _, ...shown } = nodeOf(run, node)
+  return shown
+}

@@ -1,0 +1,169 @@
+/**
+ * Advances the run of a workflow function. Each round goes through three phases (decision 0121):
+ *
+ * - `active`: the function runs.
+ * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout
+ *   or a failure it is *unwinding*. After a return, its handlers and the losers of its races finish.
+ * - `closed`: it takes no more turns. The run stops and compensates, or waits for the steps that still do work.
+ */
+
+import type { CancelReason } from '../api/types.js'
+import { NO_VALUE, type NodeState } from '../state/node.js'
+import { isFunctionStep, takesSignals } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { setMayHaveStarted } from '../state/permit-state.js'
+import { type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../state/run.js'
+import { hasFailed, isSettled, setStatus, touch } from '../state/status.js'
+import { problemOf } from '../state/step-problems.js'
+import { startAction, stopNode } from '../steps/action.js'
+import { advanceChildren } from '../steps/children.js'
+import {
+  cancelStep,
+  closeStep,
+  collectOutcome,
+  functionSteps,
+  hasWork,
+  isBroken,
+  loseJob,
+  warn,
+} from '../steps/function-steps.js'
+import { openStatusOf } from '../steps/stuck.js'
+import { advanceWait } from '../steps/wait.js'
+import { advanceInbox } from './inbox.js'
+import { stop } from './stop.js'
+
+const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
+/** A function that goes on catching its cancellation is given up after this many steps. */
+export const REFUSALS_MAX = 1_000
+/**
+ * Further inline steps and transactions of a run stay pending. Each reply to the function's job lists the running
+ * ones, and one commit must be able to delete the rows of all transactions.
+ */
+const ACTIVE_INLINE_MAX = 100
+
+export function advanceFunction(run: FunctionRun, at: number): void {
+  const state = run.function
+  const own = functionNodeOf(run)
+  if (own.status !== 'running') loseJob(run, at)
+  advanceSteps(run, at)
+  advanceInbox(run, at)
+  if (state.phase.name === 'cleanup') maybeEndCleanup(run, at)
+  if (state.phase.name === 'closed' && state.unwinding !== undefined) return stop(run, state.unwinding, at)
+  if (state.phase.name === 'closed' && !hasRemainingSteps(run)) return endRound(run, at)
+  if (own.status === 'pending' && hasWork(run)) startAction(run, own, at)
+  setRunStatus(run, openStatusOf(run), at)
+}
+
+/** Cancels the function's steps, so that its `catch` and `finally` blocks run. The first reason stands. */
+export function beginUnwinding(run: FunctionRun, reason: Stop, at: number): void {
+  if (run.function.unwinding !== undefined) return
+  run.function.unwinding = reason
+  run.function.refusals = 0
+  beginCleanup(run, at)
+}
+
+export function beginCleanup(run: FunctionRun, at: number): void {
+  const deadline = at + (run.cleanupTimeoutMs ?? CLEANUP_TIMEOUT_MS_DEFAULT)
+  if (run.function.phase.name === 'active') run.function.phase = { name: 'cleanup', deadline }
+  for (const node of functionSteps(run)) touch(node)
+}
+
+export function giveUpCleanup(run: FunctionRun, cause: string, at: number): void {
+  warn(run, `finally blocks and handlers may not have finished, because ${cause}`)
+  closeFunction(run, at)
+}
+
+export function closeFunction(run: FunctionRun, at: number): void {
+  run.function.phase = { name: 'closed' }
+  for (const node of functionSteps(run)) {
+    if (node.kind === 'wait' || node.delivery === 'ready') abandon(run, node, at)
+    else collectOutcome(run, node, at)
+  }
+}
+
+/** Whether a closed round must still wait. The next round would forget a child, but a completed run keeps track of it. */
+export function hasRemainingSteps(run: FunctionRun): boolean {
+  const index = indexOf(run)
+  const steps = index.total('unsettled') - (isSettled(functionNodeOf(run)) ? 0 : 1)
+  return steps > (run.function.ending?.type === 'returned' ? index.total('independentChildren') : 0)
+}
+
+function advanceSteps(run: FunctionRun, at: number): void {
+  const { unwinding, ending } = run.function
+  const willContinue = ending?.type === 'continued' && unwinding === undefined
+  for (const node of indexOf(run).agenda()) {
+    if (!isFunctionStep(node)) continue
+    if (ending !== undefined && stopsListening(node, { willContinue })) abandon(run, node, at)
+    if (unwinding !== undefined && !node.spec.isNonCancellable) cancelStep(run, node, cancelReasonOf(unwinding))
+    if (node.cancelReason !== undefined) stopNode(run, node, at)
+    if (node.status === 'pending' && node.kind === 'wait') advanceWait(node, at)
+    if (node.status === 'pending' && node.kind !== 'wait' && node.spec.type !== 'step') startAction(run, node, at)
+    if (node.kind === 'children') advanceChildren(run, node, at)
+    collectOutcome(run, node, at)
+  }
+  startQueued(run, 'queuedInline', at)
+  startQueued(run, 'queuedTransactions', at)
+  if (isBroken(run)) holdBackLimitedSteps(run, at)
+  else startQueued(run, 'queuedWithLimits', at)
+}
+
+/** The input of the next round is decided, so whatever this one made of a further signal would be lost. */
+function stopsListening({ spec, cancelReason }: NodeState, { willContinue }: { willContinue: boolean }): boolean {
+  if (spec.type !== 'signal') return spec.type === 'handler'
+  return willContinue && !spec.isNonCancellable && cancelReason === undefined
+}
+
+function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions' | 'WithLimits'}`, at: number): void {
+  const index = indexOf(run)
+  for (let node = index.find(queue); node !== undefined; node = index.find(queue)) {
+    const active = node.kind === 'transaction' ? index.total('activeTransactions') : index.size('runningInline')
+    if (active >= ACTIVE_INLINE_MAX) return
+    startAction(run, node, at)
+  }
+}
+
+/** An inline step must not hold or request permits while its function cannot run it, or it would block other runs. */
+function holdBackLimitedSteps(run: FunctionRun, at: number): void {
+  const index = indexOf(run)
+  for (const node of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
+    if (node.spec.type !== 'step' || node.spec.limits === undefined) continue
+    // No job has started this attempt: a job reports all those that it has, and `loseJob` has dealt with the others.
+    if (node.status === 'running') setMayHaveStarted(run, node.number, false)
+    setStatus(node, 'pending', at)
+  }
+}
+
+function maybeEndCleanup(run: FunctionRun, at: number): void {
+  const { ending, unwinding, refusals } = run.function
+  const own = functionNodeOf(run)
+  // A function that only lacks a host, as during a deploy, gets until the deadline.
+  if (hasFailed(own)) return giveUpCleanup(run, `the function cannot run: ${problemOf(own)}`, at)
+  if (unwinding !== undefined && refusals > REFUSALS_MAX)
+    return giveUpCleanup(run, `the function asked for over ${REFUSALS_MAX} steps after its cancellation`, at)
+  if (ending === undefined || indexOf(run).total('comingOutcomes') > 0) return
+  if (unwinding !== undefined) closeFunction(run, at)
+  else giveUpCleanup(run, 'they wait for a signal or a condition, and the function has returned', at)
+}
+
+function endRound(run: FunctionRun, at: number): void {
+  const state = run.function
+  const own = functionNodeOf(run)
+  delete state.job
+  // The next round needs the owner's code, and so is started by the commit's effects.
+  if (state.ending?.type === 'continued') return
+  if (own.status !== 'completed') setStatus(own, 'completed', at, state.ending)
+  state.ending = { type: 'returned', ...NO_VALUE }
+  setRunStatus(run, 'completed', at)
+}
+
+/** Gives up a wait, or an outcome that is ready. A signal that was matched stays in the inbox. */
+function abandon(run: FunctionRun, node: NodeState, at: number): void {
+  if (node.delivery !== undefined && node.delivery !== 'ready') return
+  if (node.status === 'pending' || takesSignals(node)) setStatus(node, 'cancelled', at)
+  closeStep(run, node, 'abandoned')
+}
+
+function cancelReasonOf(reason: Stop): CancelReason {
+  if (reason.status === 'cancelled') return 'cancel'
+  return reason.error.step === '' ? 'timeout' : 'failure'
+}

@@ -1,0 +1,87 @@
+/** Derives all consequences of an event: which nodes start or are skipped, and the status of the run. */
+
+import { type Edge, isEdge, type NodeInput } from '../graphs/graph.js'
+import { type ActionNode, NO_VALUE, type NodeState } from '../state/node.js'
+import { isForwardStep } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { actionAt, isFunctionRun, type RunState, type Stop, setRunStatus } from '../state/run.js'
+import { hasValue, isSettled, setStatus } from '../state/status.js'
+import { startAction } from '../steps/action.js'
+import { advanceChildren } from '../steps/children.js'
+import { isCaught, stepErrorOf } from '../steps/errors.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
+import { openStatusOf } from '../steps/stuck.js'
+import { advanceWait } from '../steps/wait.js'
+import { advanceFunction, beginUnwinding } from './advance-function.js'
+import { advanceStop, stop } from './stop.js'
+
+export function advance(run: RunState, at: number): void {
+  if (run.stop !== undefined) advanceStop(run, run.stop, at)
+  else if (run.isWaiting) setRunStatus(run, 'running', at)
+  else if (isFunctionRun(run)) advanceFunction(run, at)
+  else advanceGraph(run, at)
+}
+
+/** Stops a run. A function that has begun gets to unwind first. */
+export function requestStop(run: RunState, reason: Stop, at: number): void {
+  if (!isFunctionRun(run) || run.isWaiting || needsFirstTurn(run.function)) return stop(run, reason, at)
+  beginUnwinding(run, reason, at)
+  advance(run, at)
+}
+
+/** One pass is enough, because nodes are in topological order. */
+function advanceGraph(run: RunState, at: number): void {
+  const index = indexOf(run)
+  for (const node of index.agenda()) {
+    if (!isForwardStep(node)) continue
+    if (node.status === 'pending') advancePending(run, node, at)
+    if (node.kind === 'wait') continue
+    if (node.kind === 'children') advanceChildren(run, node, at)
+    if (node.status === 'stuck' && !node.isResultLost && isCaught(run, node)) setStatus(node, 'failed', at)
+    if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
+  }
+  const isOpen = index.total('unsettled') > index.total('optionalSignals') || readiness(run, [run.result]) === 'missing'
+  setRunStatus(run, isOpen ? openStatusOf(run) : 'completed', at)
+}
+
+function advancePending(run: RunState, node: NodeState, at: number): void {
+  const { type, inputs } = node.spec
+  if (type === 'catch') {
+    const source = actionAt(run, (inputs[0] as Edge).node)
+    if (source.status === 'failed') setStatus(node, 'triggered', at, { value: stepErrorOf(source), bytes: 0 })
+    else if (isSettled(source)) setStatus(node, 'skipped', at)
+    return
+  }
+  const state = readiness(run, inputs)
+  if (state === 'missing') return
+  if (state === 'skipped') setStatus(node, 'skipped', at, NO_VALUE)
+  else if (node.kind === 'wait') advanceWait(node, at)
+  else startAction(run, node, at)
+}
+
+function failsRun(run: RunState, node: ActionNode): boolean {
+  if (run.onFailure !== 'fail') return false
+  // The step has succeeded, so neither a catch nor a parent run may treat it as a failure.
+  if (node.isResultLost && (isCaught(run, node) || run.parentScope !== undefined)) return false
+  // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
+  const hasFailedItem = node.status === 'running' && node.kind === 'children' && node.error !== null
+  return node.status === 'stuck' || (hasFailedItem && !isCaught(run, node))
+}
+
+/**
+ * Whether a node with these inputs can start. Plain values are always ready, and restart inputs are ignored. The node is
+ * skipped if a required input was skipped, or if all of its inputs were.
+ */
+function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
+  let [ready, missing, skipped] = [0, 0, 0]
+  for (const input of inputs) {
+    const source = isEdge(input) ? nodes[input.node]! : null
+    if (source?.spec.type === 'restartInput') continue
+    if (source !== null && !isSettled(source)) missing++
+    else if (source === null || hasValue(source)) ready++
+    else if ('optional' in input) skipped++
+    else return 'skipped'
+  }
+  if (missing > 0) return 'missing'
+  return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
+}

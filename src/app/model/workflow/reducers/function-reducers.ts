@@ -1,0 +1,133 @@
+/** The events that only the runs of workflow functions have. */
+
+import type { NodeSpec } from '../graphs/graph.js'
+import { FUNCTION_NODE, type JobNode, NO_VALUE, newNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import {
+  actionAt,
+  asFunctionRun,
+  asKind,
+  type FunctionJobId,
+  type FunctionRun,
+  functionNodeOf,
+  nodeAt,
+  type QueuedSignal,
+  type RunEntityState,
+  type SignalKey,
+} from '../state/run.js'
+import { setStatus, touch } from '../state/status.js'
+import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps.js'
+import { advance } from './advance.js'
+import { giveUpCleanup } from './advance-function.js'
+import { restarted } from './restart-reducer.js'
+import { applyTurn, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
+
+/** The name of the function's own node. */
+export const FUNCTION_NAME = 'function'
+
+export interface ContinuedEvent {
+  readonly at: number
+  readonly version: number
+  /** The id of the task that runs this version. */
+  readonly target: string
+}
+
+export const functionReducers = {
+  /** The function's job has sent a report, whose other events follow. */
+  jobReported: reducer((run, job: FunctionJobId) => {
+    run.function.job = job
+  }),
+  /** The function's job has ended, and has reported all the inline steps that it has started. */
+  jobEnded: reducer((run, { at, hasFailed }: { at: number; hasFailed?: true }) => {
+    delete run.function.job
+    for (const node of indexOf(run).members('runningInline')) touch(node)
+    if (hasFailed) return
+    setStatus(functionNodeOf(run), 'pending', at)
+    advance(run, at)
+  }),
+  resumed: reducer(applyTurn),
+  /** The function has not caught the failure of a step, which now waits for a repair. */
+  uncaught: reducer((run, { at, node, isWithdrawn }: { at: number; node: number; isWithdrawn?: true }) => {
+    const state = run.function
+    const step = nodeAt(run, node)
+    if (isWithdrawn) state.entries++
+    state.ready = state.ready.filter((each) => each !== node)
+    step.delivery = 'uncaught'
+    setStatus(step, 'stuck', at)
+  }),
+  failureSpilled: reducer((run, { node }: { node: number }) => {
+    const step = actionAt(run, node)
+    step.wholeFailure = 'spilled'
+    touch(step)
+  }),
+
+  restarted: reducer(restarted),
+  signalQueued: reducer((run, { key, ...signal }: QueuedSignal & { key?: SignalKey }) => {
+    const state = run.function
+    state.signals.push(signal)
+    if (key !== undefined && signal.isUpdate) state.openUpdates.push(key)
+    else if (key !== undefined) state.signalKeys = [...(state.signalKeys ?? []), key].slice(-REMEMBERED_KEYS_MAX)
+    advance(run, signal.at)
+  }),
+  /** The run has ended with unread signals. They stay in its state, where `run.graph()` finds them. */
+  signalsDiscarded: reducer((_run, _: { at: number; error: string }) => {}),
+  warned: reducer(({ function: state }, { error }: { at: number; error: string }) => {
+    state.newWarnings.shift()
+    state.warnings = [...state.warnings, error].slice(-WARNINGS_MAX)
+  }),
+  cleanupTimedOut: reducer((run, { at }: { at: number }) => {
+    giveUpCleanup(run, "they took longer than the workflow's cleanupTimeout", at)
+    advance(run, at)
+  }),
+  continued: reducer(continued),
+}
+
+/** Returns the fields that make a new run that of a function. */
+export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'nodes' | 'function'> {
+  return {
+    nodes: { [FUNCTION_NODE]: newFunctionNode(spec, at) },
+    function: {
+      round: 0,
+      entries: 0,
+      nextNumber: FUNCTION_NODE + 1,
+      ready: [],
+      wakeups: 0,
+      phase: { name: 'active' },
+      refusals: 0,
+      signals: [],
+      openUpdates: [],
+      answeredUpdates: [],
+      published: [],
+      lastPublishedVersion: 0,
+      warnings: [],
+      newWarnings: [],
+    },
+  }
+}
+
+/** The next round starts. Step numbers keep rising, because late reports of earlier steps contain them. */
+function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
+  const state = run.function
+  const { value, bytes } = state.ending ?? NO_VALUE
+  const own = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
+  own.jobNumber = functionNodeOf(run).jobNumber
+  own.asked = { at, after: null, bytes }
+  for (const node of functionSteps(run)) removeStep(run, node)
+  run.nodes = { [FUNCTION_NODE]: own }
+  run.version = version
+  state.round++
+  state.entries = 0
+  state.refusals = 0
+  state.phase = { name: 'active' }
+  state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
+  delete state.ending
+  advance(run, at)
+}
+
+function newFunctionNode(spec: NodeSpec, at: number): JobNode {
+  return asKind('job', newNode(spec, { name: FUNCTION_NAME, number: FUNCTION_NODE, at }))
+}
+
+function reducer<E>(change: (run: FunctionRun, event: E) => void) {
+  return ({ run }: RunEntityState, event: E): void => change(asFunctionRun(run), event)
+}

@@ -1,0 +1,119 @@
+/**
+ * Delivers a function's signals, updates and timeouts in the order in which they came (decision 0122).
+ *
+ * Only the oldest signal is matched with its wait, because the turn that receives it may open and close other waits.
+ * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
+ */
+
+import { NODES_MAX, type NodeSpec } from '../graphs/graph.js'
+import type { NodeState, WaitNode } from '../state/node.js'
+import { takesSignals } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { type Address, type FunctionRun, nodeAt, type QueuedSignal } from '../state/run.js'
+import { setStatus } from '../state/status.js'
+import { collectOutcome, warn } from '../steps/function-steps.js'
+import { expireWait } from '../steps/wait.js'
+
+/** With more open steps, outcomes go before signals. The handlers of a long backlog would otherwise exceed the limit. */
+const CROWDED_STEPS = 0.9 * NODES_MAX
+const OVERTAKEN = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
+
+interface Match {
+  readonly node: WaitNode
+  readonly signal: QueuedSignal
+}
+
+export function advanceInbox(run: FunctionRun, at: number): void {
+  let next = nextMatch(run)
+  const expired = indexOf(run)
+    .members('expired')
+    .sort((a, b) => Number(a.expiredAt) - Number(b.expiredAt))
+  for (const node of expired) {
+    if (next !== undefined && next.signal.at <= Number(node.expiredAt) && !maySkipAhead(run, node)) break
+    expireWait(node, at)
+    collectOutcome(run, node, at)
+    if (next?.node === node) next = nextMatch(run)
+  }
+  if (next !== undefined) warnIfOvertaken(run, next.signal)
+  if (next?.node.status !== 'pending') return
+  setStatus(next.node, 'triggered', at)
+  collectOutcome(run, next.node, at)
+  moveBeforeNewerSignals(run, next.node)
+}
+
+function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
+  const { ready, warnings, newWarnings } = run.function
+  if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN)) return
+  const outcomes = ready.map((number) => nodeAt(run, number)).filter((node) => !takesSignals(node))
+  if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN)
+}
+
+/** A newer signal may have been matched while the turn that has opened this wait was still to come. */
+function moveBeforeNewerSignals(run: FunctionRun, { number }: WaitNode): void {
+  const { ready } = run.function
+  const matched = indexOf(run).members('matched')
+  if (matched.length < 2) return
+  const first = Math.min(...matched.map((node) => ready.indexOf(node.number)))
+  ready.splice(ready.indexOf(number), 1)
+  ready.splice(first, 0, number)
+}
+
+/** Returns the oldest signal that has a wait or a handler. It may already be on its way to the function. */
+export function nextMatch(run: FunctionRun): Match | undefined {
+  const { signals } = run.function
+  if (signals.length === 0) return undefined
+  const index = indexOf(run)
+  const waits = [...index.members('listening'), ...index.members('matched')]
+  const waitsByAddress = new Map(waits.map((node) => [addressOfWait(node.spec), node]))
+  for (const signal of signals) {
+    const node = waitsByAddress.get(addressKey(signal))
+    if (node !== undefined) return { node, signal }
+  }
+  return undefined
+}
+
+/**
+ * Returns the steps whose outcomes the function may receive now, in order. Work that ended after the next signal came
+ * is left out, because further signals may have come before its end too.
+ */
+export function deliverableSteps(run: FunctionRun): readonly number[] {
+  const { ready } = run.function
+  const match = nextMatch(run)
+  if (match?.node.delivery !== 'ready') return ready
+  const position = ready.indexOf(match.node.number)
+  if (isCrowded(run))
+    return [...ready.filter((number) => signalFor(run, nodeAt(run, number)) === undefined), match.node.number]
+  const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(nodeAt(run, number), match.signal))
+  return [...ready.slice(0, lastEarlier + 1), match.node.number]
+}
+
+function isCrowded(run: FunctionRun): boolean {
+  const index = indexOf(run)
+  return index.total('nodes') - index.total('delivered') > CROWDED_STEPS
+}
+
+/** A sleep may end before an earlier signal is delivered. A timeout would claim that no signal has come. */
+function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
+  return spec.type === 'timer' && isCrowded(run)
+}
+
+/** `advanceInbox` has already ordered the waits, and a restart the outcomes that it delivers again. */
+function precedes(node: NodeState, signal: QueuedSignal): boolean {
+  return node.kind === 'wait' || node.outcomeEntry !== undefined || node.updatedAt < signal.at
+}
+
+/** Returns the signal with which a step has ended, if it has. */
+export function signalFor(run: FunctionRun, node: NodeState): QueuedSignal | undefined {
+  if (!takesSignals(node) || node.status !== 'triggered') return undefined
+  const address = addressOfWait(node.spec)
+  return run.function.signals.find((signal) => addressKey(signal) === address)
+}
+
+export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'inputs'>): string {
+  return addressKey({ name: target, question, isUpdate })
+}
+
+/** A name cannot contain a slash. */
+export function addressKey({ name, question = '', isUpdate }: Address): string {
+  return `${isUpdate ? 'update' : 'signal'}/${name}/${question}`
+}

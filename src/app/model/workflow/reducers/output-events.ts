@@ -1,0 +1,50 @@
+/** The events of a run that concern its output stream. See output.ts. */
+import type { OutputContent } from '../rows/output-rows.js'
+import type { NodeState, OutputWriter } from '../state/node.js'
+import { type RunEntityState, type RunState, startedRun, workerNodeAt } from '../state/run.js'
+import { touch } from '../state/status.js'
+
+type ChildOutput = Omit<Extract<OutputContent, { type: 'child' }>, 'type'>
+
+/** These events change no step, so the history omits them. */
+export const outputReducers = {
+  outputOpened(state: RunEntityState, { node, writer }: { node: number; writer: OutputWriter }): void {
+    setWriter(state, node, writer)
+    startedRun(state).hasOutput = true
+  },
+  /** `node` is missing if the step leaves the run's state, or has left it. */
+  outputReset(state: RunEntityState, { node }: { node?: number; step: string }): void {
+    if (node !== undefined) setWriter(state, node, undefined)
+  },
+  childWrote(state: RunEntityState, _: ChildOutput): void {
+    startedRun(state).hasOutput = true
+  },
+}
+
+export function isOutputEvent(name: string): name is keyof typeof outputReducers {
+  return Object.hasOwn(outputReducers, name)
+}
+
+/** Returns what an event of the run adds to its stream. */
+export function outputOfEvent(name: string, data: unknown): OutputContent[] {
+  if (name === 'outputReset') return [{ type: 'reset', step: (data as { step: string }).step }]
+  return name === 'childWrote' ? [{ type: 'child', ...(data as ChildOutput) }] : []
+}
+
+/** The name of a step in the stream. Later rounds of a function repeat names, but must not reset the earlier steps. */
+export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): string {
+  const round = run.function?.round ?? 0
+  return round === 0 ? name : `${name}@${round}`
+}
+
+/** Returns the data of the event `outputReset`. */
+export function resetOf(run: RunState, node: NodeState) {
+  return { node: node.number, step: outputNameOf(run, node) }
+}
+
+function setWriter(state: RunEntityState, number: number, writer: OutputWriter | undefined): void {
+  const node = workerNodeAt(startedRun(state), number)
+  if (writer === undefined) delete node.writer
+  else node.writer = writer
+  touch(node)
+}

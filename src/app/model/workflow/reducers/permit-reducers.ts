@@ -1,0 +1,67 @@
+/** The events that track the permits of a run. See permits.ts. */
+
+import { assert } from '../../../../common/base/assert.js'
+import type { Grant, Position } from '../../limit/protocol.js'
+import { permitIndexOf } from '../state/permit-index.js'
+import { setMayHaveStarted } from '../state/permit-state.js'
+import { actionAt, type Permit, type RunEntityState, startedRun } from '../state/run.js'
+import { beginAttempt } from '../steps/action.js'
+import { advance } from './advance.js'
+
+export interface WaiterEvent {
+  readonly at: number
+  /** Missing if the waiter is the run as a whole. */
+  readonly node?: number
+}
+
+export interface PermitEvent {
+  readonly at: number
+  readonly serial: number
+}
+
+export const permitReducers = {
+  permitRequested(state: RunEntityState, { node, limit }: WaiterEvent & { limit: string }): void {
+    const run = startedRun(state)
+    const serial = (run.permitSerial ?? 0) + 1
+    run.permitSerial = serial
+    permitIndexOf(run).add({
+      serial,
+      limit,
+      ...(node !== undefined && { node, jobNumber: actionAt(run, node).jobNumber + 1 }),
+    })
+  },
+  permitQueued(state: RunEntityState, e: PermitEvent & { position: Position }): void {
+    permitOf(state, e).position = e.position
+  },
+  permitGranted(state: RunEntityState, e: PermitEvent & { grant: Grant }): void {
+    permitOf(state, e).grant = e.grant
+  },
+  /** A step or the run has all its permits. */
+  admitted(state: RunEntityState, { at, node }: WaiterEvent): void {
+    const run = startedRun(state)
+    setMayHaveStarted(run, node, true)
+    if (node === undefined) delete run.isWaiting
+    else beginAttempt(run, actionAt(run, node), at)
+    advance(run, at)
+  },
+  permitUsed(state: RunEntityState, e: PermitEvent): void {
+    permitOf(state, e).hasStarted = true
+  },
+  permitReleased(state: RunEntityState, e: PermitEvent): void {
+    permitIndexOf(startedRun(state)).remove(permitOf(state, e))
+  },
+}
+
+/** Whether an event only keeps track of messages, so that the history leaves it out. */
+export function isPermitBookkeeping(type: string): type is `permit${'Queued' | 'Granted' | 'Used' | 'Released'}` {
+  return type in permitReducers && type !== 'permitRequested' && type !== 'admitted'
+}
+
+/** Returns the permit that an event is about to change. */
+function permitOf(state: RunEntityState, { serial }: PermitEvent): Permit {
+  const index = permitIndexOf(startedRun(state))
+  const permit = index.get(serial)
+  assert(permit !== undefined, 'the run has the permit')
+  index.markChanged(permit.node)
+  return permit
+}

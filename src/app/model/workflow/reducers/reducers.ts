@@ -1,0 +1,226 @@
+/** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
+
+import { type Graph, nodeNames } from '../graphs/graph.js'
+import { forgetValueHash } from '../state/causes.js'
+import type { StuckReport } from '../state/child-protocol.js'
+import { type NodeState, newNode, type SizedValue, type TransactionNode } from '../state/node.js'
+import type { Predecessor } from '../state/run.js'
+import {
+  actionAt,
+  asKind,
+  dependentsOf,
+  nodeAt,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+  type Stop,
+  setRunStatus,
+  startedRun,
+  undoneBy,
+} from '../state/run.js'
+import { isSafeToRetry, isSettled, runsOnWorker, setStatus, touch } from '../state/status.js'
+import {
+  type AttemptInfo,
+  actionEvents,
+  type NodeEvent,
+  rememberResult,
+  resetAction,
+  startAction,
+} from '../steps/action.js'
+import { type ChildEvent, childEvents } from '../steps/child-events.js'
+import { stopChildren } from '../steps/children.js'
+import { noteLateResult } from '../steps/compensation.js'
+import { jobEvents } from '../steps/job.js'
+import { transactionEvents } from '../steps/transaction.js'
+import { expireWait, waitEvents } from '../steps/wait.js'
+import { advance, requestStop } from './advance.js'
+import { functionReducers, newFunctionRun } from './function-reducers.js'
+import { outputReducers } from './output-events.js'
+import { permitReducers } from './permit-reducers.js'
+import { stop } from './stop.js'
+
+interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
+  readonly execution: number
+  readonly value?: unknown
+  readonly error: string
+  /** The handler ran in a child, whose compensation or later outcome accounts for its effect. */
+  readonly isHandled?: true
+}
+
+interface StartEvent
+  extends SizedValue,
+    Pick<RunState, 'cause' | 'generation' | 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
+    Pick<RunState, 'priority' | 'owner' | 'labels' | 'ancestorLimits' | 'parentScope'> {
+  readonly at: number
+  readonly graph: Graph
+}
+
+export const reducers = {
+  ...permitReducers,
+  ...functionReducers,
+  ...outputReducers,
+  ...stepReducers(actionEvents),
+  ...stepReducers(jobEvents),
+  ...stepReducers(transactionEvents),
+  ...stepReducers(childEvents),
+  ...stepReducers(waitEvents),
+  ...stepReducers({ timerFired, overridden }),
+  /** The same commit starts the next run. */
+  replaced(state: RunEntityState, predecessor: Predecessor): void {
+    delete state.run
+    state.predecessor = predecessor
+  },
+  started(state: RunEntityState, e: StartEvent): void {
+    const { at, graph, fairnessKey, value: input, bytes } = e
+    const names = nodeNames(graph.nodes)
+    const nodes = graph.nodes.map((spec, position) => newNode(spec, { name: names[position]!, number: position, at }))
+    const { version, result } = graph
+    state.run = {
+      version,
+      input,
+      fairnessKey,
+      cause: e.cause,
+      // This time identifies the run, so it must differ even if its predecessor started in the same millisecond.
+      startedAt: state.predecessor === undefined ? at : Math.max(at, state.predecessor.startedAt + 1),
+      ...(state.predecessor?.hasOutput && { hasOutput: 'inherited' }),
+      bytes,
+      nodes,
+      result,
+      status: 'running',
+      updatedAt: at,
+      restarts: 0,
+      ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
+      ...(graph.cleanupTimeoutMs !== undefined && { cleanupTimeoutMs: graph.cleanupTimeoutMs }),
+      ...(e.generation !== undefined && { generation: e.generation }),
+      ...(e.traceparent && { traceparent: e.traceparent }),
+      ...(e.versions && { versions: e.versions }),
+      ...(e.parentScope && { parentScope: e.parentScope }),
+      ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
+      ...(e.priority && { priority: e.priority }),
+      ...(e.owner && { owner: e.owner }),
+      ...(e.labels && { labels: e.labels }),
+      ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
+      ...(graph.limits && { limits: graph.limits, isWaiting: true }),
+      ...(e.parent && { parent: e.parent }),
+      ...(graph.onFailure && { onFailure: graph.onFailure }),
+      ...(graph.isFunction && newFunctionRun(graph.nodes[0]!, at)),
+    }
+    for (const node of nodes) if (node.spec.compensates !== undefined) undoneBy(state.run, node).isCompensated = true
+    advance(state.run, at)
+  },
+  /** The message of a command was added to the outbox. */
+  sent: bookkeeping((node, _: NodeEvent) => {
+    asKind('command', node).isSent = true
+  }),
+  /** Retry messages for the next `count` children were added to the outbox. */
+  childrenRetried: bookkeeping((node, { count }: NodeEvent & { count: number }) => {
+    asKind('children', node).children.toRetry?.splice(0, count)
+  }),
+  /** Cancel or terminate messages for the next `count` children were added to the outbox. */
+  childrenStopped: bookkeeping((node, { count }: NodeEvent & { count: number }) => {
+    asKind('children', node).children.toStop.splice(0, count)
+  }),
+  /** The rows of a transaction step were written or deleted. */
+  intentChanged: bookkeeping((node, { intent }: { node: number } & Pick<TransactionNode, 'intent'>) => {
+    asKind('transaction', node).intent = intent
+  }),
+  /** The result of a step was moved to the bucket, to make room in the run. */
+  offloaded: bookkeeping((node, { value, bytes }: NodeEvent & SizedValue) => {
+    forgetValueHash(node)
+    node.value = value
+    node.bytes = bytes
+  }),
+  /** A result that is waiting to be delivered has moved to a row of the journal. */
+  spilled: bookkeeping((node, _: { node: number }) => {
+    node.spilledBytes = node.bytes
+    node.value = undefined
+    node.bytes = 0
+  }),
+  /** A report for the parent was added to the outbox. */
+  stuckReported(state: RunEntityState, { report }: { report: StuckReport | null }): void {
+    const run = startedRun(state)
+    if (report === null) delete run.reported
+    else run.reported = report
+  },
+  /** A handler has succeeded, but the step cannot use its result. */
+  discarded(state: RunEntityState, e: LateResultEvent): void {
+    const run = startedRun(state)
+    const node = actionAt(run, e.node)
+    rememberResult(node, e)
+    node.hasLateResult = true
+    if (e.isHandled) return
+    const reopensRun = noteLateResult(run, e.node, e.item)
+    if (reopensRun) advance(run, e.at)
+  },
+  cancelRequested(state: RunEntityState, { at }: { at: number; error?: string }): void {
+    requestStop(startedRun(state), { status: 'cancelled' }, at)
+  },
+  timedOut(state: RunEntityState, { at }: { at: number }): void {
+    requestStop(startedRun(state), timeoutOf('', 'the run exceeded its timeout'), at)
+  },
+  terminated(state: RunEntityState, { at }: { at: number }): void {
+    const run = startedRun(state)
+    for (const node of nodesOf(run)) {
+      if (!isSettled(node)) setStatus(node, 'skipped', at)
+      if (node.kind === 'transaction') node.isInDoubt = false
+      stopChildren(node)
+    }
+    setRunStatus(run, 'terminated', at)
+  },
+}
+
+type Transition = (node: never, event: never, run: RunState) => void
+
+/** Turns the transitions of one kind of step into reducers, which find the step, and advance the run afterwards. */
+function stepReducers<Table extends Record<string, Transition>>(table: Table) {
+  const reducerOf = (transition: Transition) => (state: RunEntityState, event: NodeEvent) => {
+    const run = startedRun(state)
+    const node = nodeAt(run, event.node)
+    transition(node as never, event as never, run)
+    touch(node)
+    advance(run, event.at)
+  }
+  const entries = Object.entries(table).map(([name, transition]) => [name, reducerOf(transition)])
+  return Object.fromEntries(entries) as {
+    [Name in keyof Table]: (state: RunEntityState, event: Parameters<Table[Name]>[1]) => void
+  }
+}
+
+/** Makes the reducer of an event that has no consequences for any step. */
+function bookkeeping<E extends { node: number }>(change: (node: NodeState, event: E) => void) {
+  return (state: RunEntityState, event: E): void => {
+    const node = nodeAt(startedRun(state), event.node)
+    change(node, event)
+    touch(node)
+  }
+}
+
+function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
+  const dueAt = node.dueAt ?? at
+  node.dueAt = null
+  if (node.kind !== 'wait') {
+    if (node.status === 'retrying') startAction(run, node, at)
+    return
+  }
+  // A signal that has a value was sent with a delay, and has not timed out.
+  if (node.bytes > 0) return
+  if (run.function !== undefined) node.expiredAt = dueAt
+  else if (node.spec.onTimeout === 'fail')
+    stop(run, timeoutOf(node.name, `the signal ${node.name} did not arrive in time`), at)
+  else expireWait(node, at)
+}
+
+function overridden(node: NodeState, e: NodeEvent & SizedValue, run: RunState): void {
+  node.value = e.value
+  node.bytes = e.bytes
+  for (const each of dependentsOf(run, e.node))
+    if (each.kind === 'children' && each.children.next > 0) each.children.isOverridden = true
+  for (const each of dependentsOf(run, e.node).filter(isSafeToRetry)) {
+    resetAction(each, e.at)
+    if (runsOnWorker(each)) delete each.progress
+  }
+}
+
+function timeoutOf(step: string, message: string): Stop {
+  return { status: 'failed', error: { step, name: 'TimeoutError', code: 'DEADLINE_EXCEEDED', message } }
+}

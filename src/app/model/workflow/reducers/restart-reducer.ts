@@ -1,0 +1,104 @@
+/** Takes the state of a function's run back to the moment before one of its turns. */
+
+import { dueTimeOf } from '../../../../common/base/deadline.js'
+import { isAction } from '../graphs/graph.js'
+import { NO_VALUE, type NodeState, newNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import {
+  type FunctionRun,
+  type FunctionState,
+  functionNodeOf,
+  hasResult,
+  nodeAt,
+  nodesOf,
+  type RunState,
+  reopen,
+} from '../state/run.js'
+import { isActionNode, setStatus, touch } from '../state/status.js'
+import { functionSteps, removeStep } from '../steps/function-steps.js'
+import { advance } from './advance.js'
+
+/** What a node takes in the run's state, apart from its name. */
+const PLACEHOLDER_BYTES = 200
+
+/** A withdrawn turn has delivered the outcome of a step that is not withdrawn, so the function must receive it again. */
+export interface Redelivery {
+  readonly name: string
+  readonly number: number
+  readonly status: NodeState['status']
+  /** The index of that turn. */
+  readonly entry: number
+}
+
+export interface RestartedEvent {
+  readonly at: number
+  /** The step that the operator has named. */
+  readonly name?: string
+  /** The steps from this number on are withdrawn. */
+  readonly firstNumber: number
+  readonly redeliveries: readonly Redelivery[]
+  /** The waits that the first withdrawn turn has closed. With other code or at another time, it may leave them open. */
+  readonly reopened: readonly number[]
+}
+
+export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reopened }: RestartedEvent): void {
+  const state = run.function
+  for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
+    // A forced restart abandons running attempts, which may have an effect.
+    if (isActionNode(node) && node.status === 'running') node.isUncertain = true
+    removeStep(run, node)
+  }
+  for (const redelivery of redeliveries) makeReady(run, redelivery, at)
+  state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
+  for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
+  for (const number of reopened) resume(nodeAt(run, number), at)
+  state.entries++
+  // Every turn but the first has delivered an outcome.
+  if (redeliveries.length === 0) state.startsOver = true
+  if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
+  delete state.ending
+  state.phase = { name: 'active' }
+  // The function's next turn publishes again the values that still hold.
+  state.published = state.published.filter(({ round }) => round < state.round)
+  const own = functionNodeOf(run)
+  setStatus(own, 'pending', at, NO_VALUE)
+  Object.assign(own, { failures: 0, losses: 0, execution: own.execution + 1 })
+  reopen(run, at)
+  delete state.returnedAt
+  advance(run, at)
+}
+
+/**
+ * The outcome stays in the journal, because the state could not hold all of them. A step that has left the state gets a
+ * placeholder, which is a timer so that nothing can ever start it.
+ */
+function makeReady(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
+  let node = run.nodes[number]
+  if (node === undefined) {
+    node = newNode({ type: 'timer', target: '', inputs: [] }, { name, number, at })
+    node.status = status
+    node.asked = { at, after: null, bytes: PLACEHOLDER_BYTES + name.length }
+    indexOf(run).add(node)
+  }
+  touch(node)
+  node.delivery = 'ready'
+  // A step that still has its failure may be retried, and then gets another outcome.
+  if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
+}
+
+/** Reopens a step whose outcome the function has never received, because it returned or closed the step first. */
+function resume(node: NodeState, at: number): void {
+  const { spec, startedAt = at } = node
+  touch(node)
+  delete node.delivery
+  if (isAction(spec) || node.outcomeEntry !== undefined) return
+  setStatus(node, 'pending', at)
+  if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
+}
+
+/** Their senders were told that the function had ended without reading them. */
+function dropUnreadUpdates(state: FunctionState): void {
+  const unread = new Set(state.signals.map(({ update }) => update))
+  state.signals = state.signals.filter(({ isUpdate }) => !isUpdate)
+  state.openUpdates = state.openUpdates.filter(([id]) => !unread.has(id))
+}

@@ -1,0 +1,51 @@
+/** What a function can do in one turn. */
+import type { NodeSpec } from '../graphs/graph.js'
+import type { SizedValue } from '../state/node.js'
+import type { Ending } from '../state/run.js'
+
+/** A step that a turn asks for. In a compensation, `spec.compensates` is an index into the steps of the same turn. */
+export interface NewStep {
+  readonly name: string
+  readonly spec: NodeSpec
+  /** What the step counts toward the run's size limit. */
+  readonly bytes: number
+  /** See `ActionNode.cause`. A wait has none. */
+  readonly cause?: string
+  /** See `JournalStep.hash`. */
+  readonly hash?: string
+  /** The step's branch had already lost its race. */
+  readonly isRefused?: true
+}
+
+/** A wait that the function has ended by itself: a condition that holds, or a wait that it has cancelled. */
+export interface ClosedWait {
+  readonly name: string
+  readonly status: 'triggered' | 'cancelled'
+}
+
+export interface PublishedValue extends SizedValue {
+  readonly name: string
+}
+
+export interface UpdateAnswer {
+  readonly update: string
+  /** An encoded `Outcome`. */
+  readonly outcome: Uint8Array
+}
+
+/** What the function has done in one turn. */
+export interface TurnActions {
+  readonly steps: NewStep[]
+  readonly patches: string[]
+  /** The steps that have lost a race. The function still receives their outcomes. */
+  cancels?: string[]
+  closes?: ClosedWait[]
+  answers?: UpdateAnswer[]
+  /** See `JournalTurn.rejects`. */
+  rejects?: string[]
+  published?: PublishedValue[]
+  warnings?: string[]
+  ending?: Ending
+  /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
+  isCleaningUp?: true
+}

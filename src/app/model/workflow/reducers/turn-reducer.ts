@@ -1,0 +1,138 @@
+/** Applies one turn of a function to the state of its run. */
+
+import { type NodeState, newNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import { type FunctionRun, type FunctionState, functionNodeOf, nodeAt, undoneBy } from '../state/run.js'
+import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch } from '../state/status.js'
+import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
+import { advance } from './advance.js'
+import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
+import { signalFor } from './inbox.js'
+import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
+
+/** A run remembers the idempotency keys of this many signals, and the answers to this many updates. */
+export const REMEMBERED_KEYS_MAX = 1_000
+/** The limits on the delivered steps that stay in the state because something may still happen to them. */
+const RETAINED_MAX = { steps: 100, bytes: 64 * 1024 }
+/** No turn delivers a closed wait, so `run.graph()` finds it only in the state. */
+const CLOSED_WAITS_MAX = 20
+const REFUSALS_NAMED = 5
+
+export interface TurnEvent
+  extends Pick<TurnActions, 'cancels' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp'> {
+  readonly at: number
+  /** The step whose outcome was delivered. */
+  readonly node?: number
+  readonly steps?: readonly NewStep[]
+  /** The ids of the updates that the turn has answered. */
+  readonly answered?: readonly string[]
+}
+
+export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
+  const { at, steps = [] } = turn
+  const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
+  noteProgress(run)
+  if (delivered !== undefined) deliver(run, delivered, steps.length === 0)
+  addSteps(run, steps, { at, after: delivered?.name ?? null })
+  for (const name of turn.cancels ?? []) {
+    const node = indexOf(run).named(name)
+    if (node !== undefined) cancelStep(run, node, 'race')
+  }
+  for (const wait of turn.closes ?? []) closeWait(run, wait, at)
+  for (const id of turn.answered ?? []) markAnswered(run.function, id)
+  for (const value of turn.published ?? []) publish(run.function, value)
+  for (const warning of turn.warnings ?? []) warn(run, warning)
+  applyEnding(run, turn)
+  advance(run, at)
+}
+
+/** Only failures without progress count. A run that lasts for months would otherwise add up unrelated ones. */
+function noteProgress(run: FunctionRun): void {
+  const own = functionNodeOf(run)
+  run.function.entries++
+  delete run.function.startsOver
+  Object.assign(own, { failures: 0, losses: 0, crashes: 0, error: null })
+  if (own.failure === undefined) return
+  delete own.failure
+  touch(own)
+}
+
+/** A step stays in the state for a while if its turn can be withdrawn, or if a lost attempt may still report a result. */
+function deliver(run: FunctionRun, node: NodeState, askedForNothing: boolean): void {
+  const { signals } = run.function
+  const signal = signalFor(run, node)
+  if (signal !== undefined) signals.splice(signals.indexOf(signal), 1)
+  closeStep(run, node, 'delivered')
+  if (hasCompensation(node) || !isSettled(node)) return
+  const canBeWithdrawn = node.status !== 'completed' && askedForNothing && run.onFailure !== 'fail'
+  if (isActionNode(node) && (canBeWithdrawn || node.isUncertain)) limitRetainedSteps(run)
+  else removeStep(run, node)
+}
+
+function limitRetainedSteps(run: FunctionRun): void {
+  let bytes = 0
+  for (const [newer, node] of indexOf(run).members('retained').reverse().entries()) {
+    bytes += (node.asked?.bytes ?? 0) + heldBytesOf(node)
+    if (newer >= RETAINED_MAX.steps || bytes > RETAINED_MAX.bytes) removeStep(run, node)
+  }
+}
+
+function addSteps(
+  run: FunctionRun,
+  steps: readonly NewStep[],
+  { at, after }: { at: number; after: string | null },
+): void {
+  const state = run.function
+  const first = state.nextNumber
+  for (const { name, spec, bytes, cause, isRefused } of steps) {
+    const number = state.nextNumber++
+    const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
+    const node = newNode(stored, { name, number, at })
+    node.asked = { at, after, bytes }
+    if (cause !== undefined && isActionNode(node)) node.cause = cause
+    indexOf(run).add(node)
+    if (spec.compensates !== undefined) undoneBy(run, node).isCompensated = true
+    else if (isRefused) noteRefusal(run, node, 'its branch had lost a race')
+    else if (state.unwinding !== undefined && !spec.isNonCancellable) noteRefusal(run, node, 'the run was stopping')
+  }
+}
+
+function noteRefusal(run: FunctionRun, { name, spec }: NodeState, cause: string): void {
+  run.function.refusals++
+  if (spec.type === 'handler' || spec.type === 'condition') return
+  if (run.function.unwinding !== undefined && run.function.refusals > REFUSALS_NAMED) return
+  warn(run, `the step ${name} did not run, because ${cause}; if it is cleanup, wrap it in ctx.nonCancellable`)
+}
+
+function closeWait(run: FunctionRun, { name, status }: ClosedWait, at: number): void {
+  const index = indexOf(run)
+  const node = index.named(name)
+  if (node === undefined) return
+  setStatus(node, status, at)
+  closeStep(run, node, 'delivered')
+  delete node.outcomeEntry
+  for (const old of index.members('closedWaits').slice(0, -CLOSED_WAITS_MAX)) removeStep(run, old)
+}
+
+function markAnswered(state: FunctionState, id: string): void {
+  const position = state.openUpdates.findIndex(([each]) => each === id)
+  state.answeredUpdates.push(...state.openUpdates.splice(position, 1))
+  if (state.answeredUpdates.length > REMEMBERED_KEYS_MAX) state.answeredUpdates.shift()
+}
+
+function publish(state: FunctionState, { name, value, bytes }: PublishedValue): void {
+  state.lastPublishedVersion++
+  state.published = state.published.filter((each) => each.name !== name)
+  state.published.push({ name, value, bytes, version: state.lastPublishedVersion, round: state.round })
+}
+
+function applyEnding(run: FunctionRun, { at, ending, isCleaningUp }: TurnEvent): void {
+  const state = run.function
+  if (ending !== undefined) {
+    state.ending = ending
+    beginCleanup(run, at)
+  }
+  if (ending?.type === 'returned') state.returnedAt = at
+  if (ending?.type === 'failed') beginUnwinding(run, { status: 'failed', error: ending.error }, at)
+  if (state.ending !== undefined && state.unwinding === undefined && !isCleaningUp) closeFunction(run, at)
+}

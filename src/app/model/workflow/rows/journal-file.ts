@@ -1,0 +1,40 @@
+/** The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads. */
+import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
+import type { Journal, JournalTurn } from '../api/types.js'
+
+/** It tells this form from a `Journal`, whose values may look like the tags of `valueToJson`. */
+const FORMAT = 'holdfast-journal/1'
+
+export function journalToJson(journal: Journal): unknown {
+  return valueToJson({ format: FORMAT, ...journal })
+}
+
+/** Accepts a journal, its JSON form, or the text of that. Returns null for anything else. */
+export function journalFrom(given: unknown): Journal | null {
+  const parsed = Object(typeof given === 'string' ? parseOrNull(given) : given)
+  if ('format' in parsed && parsed.format !== FORMAT) return null
+  const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
+  const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
+  return hasTurns &&
+    typeof journal.workflow === 'string' &&
+    typeof journal.id === 'string' &&
+    typeof journal.version === 'number'
+    ? (journal as Journal)
+    : null
+}
+
+function isTurn(turn: Partial<JournalTurn> | null | undefined): boolean {
+  return (
+    typeof turn?.at === 'number' &&
+    Array.isArray(turn.steps) &&
+    turn.steps.every((step) => typeof step?.name === 'string')
+  )
+}
+
+function parseOrNull(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * A value that is too large for a run's state is stored in a bucket, and the run holds a `LargeValue` in its place
+ * (decision 0091). The run passes that reference on like any value. Hosts load it wherever user code gets the value.
+ *
+ * All values of a root run and its descendants have keys under that root, so they outlive the child that made them:
+ *
+ * | key | value |
+ * |---|---|
+ * | `[workflow, id, startedAt, round, ...(workflow, id, round), hash]` | made by the root, or by the last child listed |
+ * | `[workflow, id, 'input', hashOfInput, hash]` | the root's input, and the values in the graph built from it |
+ */
+import { encodeLargeValue } from '../../../../client/data/values.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { appLimits } from '../../entity/limits.js'
+import { decode, encodeChecked } from '../../entity/values.js'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+
+/** A larger result is stored apart. This is also the size of the largest message between a child and its parent. */
+export const INLINE_BYTES_MAX = 256 * KiB
+/** The limit is lower for an input, because the graph usually holds a copy. */
+export const INLINE_INPUT_BYTES_MAX = 128 * KiB
+export const LARGE_VALUE_BYTES_MAX = 32 * MiB
+/** The limit on all results of a map together, and on all values in a graph. */
+export const COLLECTED_BYTES_MAX = 128 * MiB
+/** A smaller value always stays in its run, because its reference would save little. */
+export const STORED_BYTES_MIN = 512
+export const INPUT_SCOPE = 'input'
+
+/** The key of a value, or the beginning that the keys of a run's values share. */
+export type ValueKey = readonly (string | number)[]
+
+export interface LargeValue {
+  readonly $largeValue: {
+    /** It ends with the hash of the content, so storing a value again gives the same reference. */
+    readonly key: ValueKey
+    /** The encoded size of everything that loading it reads. */
+    readonly bytes: number
+    /** Set for an array, so that a map can start a child for each item without loading it. */
+    readonly length?: number
+    /** The value consists of the results of a map, and `key` is that of their last `ResultPage`. */
+    readonly isPaged?: true
+    /** The reference stands for this item of the array. Only the input of a child has it. */
+    readonly item?: number
+  }
+}
+
+/** Some results of a map. A result may itself be a `LargeValue`. */
+export interface ResultPage {
+  readonly previous: ValueKey | null
+  readonly results: readonly (readonly [item: number, value: unknown])[]
+}
+
+/** What determines the keys of a run's values. */
+export interface ValueOwner {
+  readonly startedAt: number
+  readonly function?: { readonly round: number } | undefined
+  /** The scope that a child's parent had when it started the child. */
+  readonly parentScope?: ValueKey | undefined
+}
+
+export function isLargeValue(value: unknown): value is LargeValue {
+  if (typeof value !== 'object' || value === null || !('$largeValue' in value)) return false
+  const { key, bytes } = Object(value.$largeValue)
+  return Array.isArray(key) && Number.isSafeInteger(bytes) && bytes >= 0
+}
+
+/** Returns how the keys of the values that a run makes now begin. `name` is its `workflow/id`. */
+export function scopeOf(name: string, { startedAt, parentScope, function: state }: ValueOwner): ValueKey {
+  const round = state?.round ?? 0
+  const slash = name.indexOf('/')
+  const run = [name.slice(0, slash), name.slice(slash + 1)]
+  return parentScope === undefined ? [...run, startedAt, round] : [...parentScope, ...run, round]
+}
+
+export function scopeOfNextRound(scope: ValueKey): ValueKey {
+  return scope.with(-1, (scope.at(-1) as number) + 1)
+}
+
+/** Whether a key is under the same root as `scope`. Any other reference was copied or forged by a caller. */
+export function isUnderSameRoot(key: ValueKey, scope: ValueKey): boolean {
+  return key[0] === scope[0] && key[1] === scope[1]
+}
+
+/** Returns the length of an array, which may be stored apart, or undefined for any other value. */
+export function lengthOf(value: unknown): number | undefined {
+  if (Array.isArray(value)) return value.length
+  const length = isLargeValue(value) ? value.$largeValue.length : undefined
+  return Number.isSafeInteger(length) && length! >= 0 ? length : undefined
+}
+
+export function itemAt(list: unknown, item: number): unknown {
+  if (!isLargeValue(list)) return (list as unknown[])[item]
+  return { $largeValue: { ...list.$largeValue, item } }
+}
+
+const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
+
+/**
+ * Encodes a value that user code has produced for a run. `what` names it in errors.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if it cannot be stored, or `TOO_LARGE`.
+ */
+export function encodeRunValue(what: string, value: unknown, bytesMax = LARGE_VALUE_BYTES_MAX): Uint8Array {
+  // The encoder accepts undefined only inside another value.
+  const encoder = (given: unknown) =>
+    given === undefined ? encodeLargeValue([given], 'msgpack').subarray(1) : encodeLargeValue(given, 'msgpack')
+  const bytes = encodeChecked(what, value, UNBOUNDED, encoder)
+  if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
+  return bytes
+}
+
+/** Deep-copies a value that a run has stored, or that `encodeRunValue` has accepted. */
+export function cloneRunValue<T>(value: T): T {
+  return typeof value === 'object' ? decode(encodeRunValue('the value', value, COLLECTED_BYTES_MAX)) : value
+}
+
+export function exceedsLimit(what: string, bytes: number, bytesMax: number): HoldfastError {
+  const advice = 'keep it in a bucket (db.bucket) or elsewhere, and pass its key'
+  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, but the limit is ${bytesMax}; ${advice}`)
+}
+
+/** Describes a reference for a person, without loading it. */
+export function describeLargeValue({ $largeValue: { bytes, length } }: LargeValue): string {
+  const size = bytes < MiB ? `${Math.ceil(bytes / KiB)} KiB` : `${(bytes / MiB).toFixed(1)} MiB`
+  return `(large value: ${size}${length === undefined ? '' : `, ${length} items`})`
+}

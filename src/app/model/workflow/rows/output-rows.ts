@@ -1,0 +1,113 @@
+/**
+ * The stored form of a run's output stream (decision 0092). A row holds consecutive segments, and its key ends with the
+ * position of its last event, so a scan from any position starts with the row that has the next event.
+ */
+import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import { decode, encode } from '../../entity/values.js'
+
+/**
+ * The place of an event in a stream. `revision` is that of a commit of the run, and `offset` counts from 1 the events
+ * that were numbered under it. A new owner can thus continue after a new commit, without reading the stream.
+ */
+export type Position = readonly [revision: number, offset: number]
+
+/** Consecutive chunks of one handler. `index` is the number of chunks that it has written before. */
+export interface ChunkBatch {
+  readonly index: number
+  readonly count: number
+  /** The encoded chunks, concatenated. Only readers decode them. */
+  readonly bytes: Uint8Array
+}
+
+export type OutputContent = { readonly step: string } & (
+  | ({ readonly type: 'chunks' } & ChunkBatch)
+  | { readonly type: 'reset' }
+  | {
+      readonly type: 'child'
+      readonly workflow: string
+      readonly id: string
+      readonly item?: number
+      readonly startedAt?: number
+    }
+  /** Stands for the events up to this position, which have been deleted. */
+  | { readonly type: 'trimmed' }
+)
+
+/** One event, or several chunks at consecutive positions. */
+export type Segment = OutputContent & { readonly first: Position }
+
+/** Chunks are stored without field names, because steps that write at the same time make many short segments. */
+type StoredChunks = readonly [first: Position, step: string, index: number, count: number, bytes: Uint8Array]
+
+export const STREAM_START: Position = [0, 0]
+const MSGPACK_ARRAY_32 = 0xdd
+
+export function comparePositions(a: Position, b: Position): number {
+  return a[0] - b[0] || a[1] - b[1]
+}
+
+export function lastPositionOf(segment: Segment): Position {
+  const [revision, offset] = segment.first
+  return [revision, segment.type === 'chunks' ? offset + segment.count - 1 : offset]
+}
+
+export function outputKey({ shard, id }: EntityKey, last: Position): RowKey {
+  return keys.index(shard, 'output', id, ...last)
+}
+
+export function positionOfKey(key: RowKey): Position {
+  return key.slice(-2) as unknown as Position
+}
+
+/** The keys of the rows that end after `after`, and have a revision below `beforeRevision`. */
+export function outputSpan(run: EntityKey, [revision, offset]: Position, beforeRevision = Number.MAX_SAFE_INTEGER) {
+  return { start: outputKey(run, [revision, offset + 1]), end: outputKey(run, [beforeRevision, 0]) }
+}
+
+export function encodeRow(segments: readonly Segment[]): Uint8Array {
+  const pack = (segment: Segment): Segment | StoredChunks =>
+    segment.type === 'chunks' ? [segment.first, segment.step, segment.index, segment.count, segment.bytes] : segment
+  return encode(segments.map(pack))
+}
+
+export function decodeRow(row: Uint8Array): Segment[] {
+  return segmentsOf(decode(row))
+}
+
+/** Like `decodeRow`, for a row that the store's client has decoded. */
+export function segmentsOf(row: unknown): Segment[] {
+  return (row as (Segment | StoredChunks)[]).map((stored) => {
+    if ('type' in stored) return stored
+    const [first, step, index, count, bytes] = stored
+    return { type: 'chunks', first, step, index, count, bytes }
+  })
+}
+
+export function decodeChunks({ count, bytes }: ChunkBatch): unknown[] {
+  const header = Uint8Array.of(MSGPACK_ARRAY_32, 0, 0, 0, 0)
+  new DataView(header.buffer).setUint32(1, count)
+  return decode(concatenate(header, bytes))
+}
+
+function concatenate(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(first.length + second.length)
+  bytes.set(first)
+  bytes.set(second, first.length)
+  return bytes
+}
+
+/** Joins neighboring chunks of one handler. Every event keeps its position. */
+export function joinSegments(segments: readonly Segment[]): Segment[] {
+  const joined: Segment[] = []
+  for (const next of segments) {
+    const last = joined.at(-1)
+    const isContinued = last?.type === 'chunks' && next.type === 'chunks' && last.step === next.step
+    // Another handler of the step would have started a new revision.
+    if (!isContinued || last.first[0] !== next.first[0]) joined.push(next)
+    else {
+      const bytes = concatenate(last.bytes, next.bytes)
+      joined[joined.length - 1] = { ...last, count: last.count + next.count, bytes }
+    }
+  }
+  return joined
+}

@@ -1,0 +1,113 @@
+/**
+ * The messages between a child run and its parent, which can be any entity (decision 0063).
+ *
+ * The parent sends `startChild`, and possibly `cancel` or `terminate`. The commit that finishes the child sends the
+ * command `childEnded(outcome, tag)` to the parent. That message is repeated if its outcome is unknown, so the parent
+ * must ignore it unless `ctx.caller` names a child that it is waiting for.
+ *
+ * If a task succeeds too late in a child or below it, the child sends `childSucceededLate(notice, tag)`, whether or not
+ * it has ended.
+ *
+ * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck(report, tag)`
+ * with a `StuckReport` or null. Messages arrive in order, and one whose outcome is unknown is replaced by a new report,
+ * so the last to arrive is true. The parent may send `retryForParent`, which the child always answers with a report.
+ *
+ * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
+ * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
+ */
+
+import type { Message } from '../../entity/types.js'
+import type { Priority } from '../../limit/types.js'
+import type { IdReuse, Labels, StepError, StuckCause } from '../api/types.js'
+import type { VersionPins } from '../graphs/versions.js'
+import type { ValueKey } from '../rows/large-values.js'
+
+/** What a child stores about its parent. */
+export interface ParentLink {
+  readonly type: string
+  readonly id: string
+  /** The number of the child's ancestors. */
+  readonly depth: number
+  /** Any small value, which is returned with the outcome. */
+  readonly tag: unknown
+}
+
+export type ChildOutcome =
+  /** `isSkipped` is set if the step that the workflow returns was skipped. */
+  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true }
+  /** The child has completed, but its result is too large for a message. */
+  | { readonly status: 'completed'; readonly error: StepError }
+  /**
+   * `isUndone` says that each of the child's steps has definitely failed, or was compensated. `needsUndo` says that
+   * this is not so, and that the child has no compensations, so that undoing its work is up to the parent.
+   */
+  | {
+      readonly status: 'failed' | 'cancelled' | 'terminated'
+      readonly error: StepError
+      readonly isUndone: boolean
+      readonly needsUndo?: true
+      /** Set along with `needsUndo`, if the child is a graph. */
+      readonly keyOrigin?: KeyOrigin
+      /** Names the steps whose effects a new child would repeat, if there are any. */
+      readonly repeatedSteps?: string
+    }
+
+/** Tells a parent that its child is stuck. */
+export interface StuckReport {
+  /** What would help: a `retry` without a name, an operator's decision about the step itself, or a host. */
+  readonly repair: 'retry' | 'decision' | 'host'
+  /** Whether the child is stopping, and if so, whether only compensations remain in it and below it. */
+  readonly phase: 'working' | 'stopping' | 'undoing'
+  readonly cause: StuckCause
+}
+
+/** Tells a parent that a task has succeeded, but that its result was not used. */
+export interface LateResultNotice {
+  /** The run that has the task, as `workflow/id`. */
+  readonly run: string
+  /** See `ActionNode.resultIds`. */
+  readonly resultId: string
+  /** A compensation below the parent is responsible for the effect, so the parent must not undo it too. */
+  readonly isHandled: boolean
+}
+
+/** The run from whose cause the idempotency keys of another run are derived. */
+export interface KeyOrigin {
+  readonly cause: string
+  readonly startedAt: number
+}
+
+/**
+ * What a run gives its child as the tag: the number of the step. A chosen id can belong to several runs in turn, so such
+ * a child is recognized by the id that it would otherwise have had.
+ */
+export type ChildTag = number | { readonly node: number; readonly generatedId: string }
+
+export interface ChildOptions {
+  readonly reuseId?: IdReuse
+  /** See `childCauseOf`. A child whose id was chosen, by its parent or a schedule, is its own cause. */
+  readonly inheritedCause?: string | undefined
+  /** Without this, the child uses the newest code. */
+  readonly pins?: VersionPins
+  /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
+  readonly keyOrigin?: KeyOrigin | undefined
+  readonly priority?: Priority
+  readonly owner?: string
+  readonly labels?: Labels
+  /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
+  readonly ancestorLimits?: readonly string[]
+  /** See `ValueOwner`. A child without it is the root of its own large values. */
+  readonly parentScope?: ValueKey | undefined
+}
+
+export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {
+  readonly workflow: string
+  /** Starts with `CHILD_ID_PREFIX`, unless the workflow's code has chosen it. */
+  readonly id: string
+  readonly input: unknown
+  readonly fairnessKey: string
+}
+
+export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag, ...options }: ChildStart): Message {
+  return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag, options] }
+}

@@ -1,0 +1,28 @@
+/** The hashes behind idempotency keys. Callers choose inputs, so a collision must be infeasible and not just unlikely. */
+import { hash } from 'node:crypto'
+import { encodeLargeValue } from '../../../../client/data/values.js'
+import { isLargeValue } from '../rows/large-values.js'
+
+/** 128 bits in hex. That is shorter than a UUID, which payment providers accept as a key. */
+const DIGEST_LENGTH = 32
+
+export function digest(...parts: readonly (string | number | undefined)[]): string {
+  return hash('sha256', JSON.stringify(parts)).slice(0, DIGEST_LENGTH)
+}
+
+/** Hashes an encoded value. The key of a `LargeValue` ends with this hash. */
+export function hashOfBytes(bytes: Uint8Array): string {
+  return hash('sha256', bytes, 'base64url').slice(0, DIGEST_LENGTH)
+}
+
+export function hashOfValue(value: unknown): string {
+  // The encoder accepts undefined only inside another value.
+  return hashOfBytes(encodeLargeValue([value], 'msgpack').subarray(1))
+}
+
+/** Hashes a value that a run holds. The result does not depend on whether the value is stored apart. */
+export function hashOfHeldValue(value: unknown): string {
+  if (!isLargeValue(value)) return hashOfValue(value)
+  const { key, item = '' } = value.$largeValue
+  return `${key.at(-1)}${item}`
+}

@@ -1,0 +1,139 @@
+/**
+ * The sets of nodes, and the sums over nodes, that a `NodeIndex` keeps up to date. Each depends only on the node itself,
+ * so a change to one node never affects the entry of another.
+ */
+import {
+  type ActionNode,
+  type Children,
+  FUNCTION_NODE,
+  type NodeState,
+  type TransactionNode,
+  type WaitNode,
+  type WorkerNode,
+} from './node.js'
+import {
+  awaitsLastPage,
+  awaitsResolution,
+  childrenOf,
+  hasCompensation,
+  heldBytesOf,
+  isActionNode,
+  isOverdue,
+  isRefused,
+  isRunningInline,
+  isRunningTask,
+  isSettled,
+} from './status.js'
+
+export const WAIT_GROUPS = {
+  /** The waits and handlers that can take a signal. */
+  listening: (node) => node.status === 'pending' && takesSignals(node),
+  matched: (node) => node.status === 'triggered' && node.delivery === 'ready' && takesSignals(node),
+  expired: (node) => node.expiredAt !== undefined,
+  closedWaits: (node) => node.delivery === 'delivered',
+} satisfies Record<string, (node: WaitNode) => boolean>
+
+export const ACTION_GROUPS = {
+  waitingForPermit: (node) => node.status === 'waiting',
+  withFailure: (node) => node.failure !== undefined,
+  withFailureToSpill: (node) => typeof node.wholeFailure === 'object',
+  openCompensations: (node) =>
+    node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
+  compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
+  mayNeedRepair: (node) =>
+    node.status === 'stuck' ||
+    node.hasNoWorker ||
+    isOverdue(node) ||
+    isRefused(node) ||
+    childrenOf(node)?.stuck !== undefined,
+  maySend,
+  awaitingLastPage: awaitsLastPage,
+  /** The delivered steps that stay in the state only because something may still happen to them. */
+  retained: (node) => node.delivery === 'delivered' && !node.isCompensated && isSettled(node),
+} satisfies Record<string, (node: ActionNode) => boolean>
+
+export const WORKER_GROUPS = {
+  runningInline: isRunningInline,
+  queuedInline: (node) => isQueued(node) && node.kind === 'job' && node.spec.limits === undefined,
+  queuedTransactions: (node) => isQueued(node) && node.kind === 'transaction' && node.spec.limits === undefined,
+  queuedWithLimits: (node) => isQueued(node) && node.spec.limits !== undefined,
+  awaitingResolution: awaitsResolution,
+  withStaleIntent: (node) => node.kind === 'transaction' && node.intent !== requiredIntentOf(node),
+  /** The steps that have written output, and have since started again or been reset by a restart. */
+  withStaleOutput: ({ writer, jobNumber, status, startedAt }) =>
+    writer !== undefined && (writer.jobNumber !== jobNumber || status === 'pending' || startedAt === undefined),
+} satisfies Record<string, (node: WorkerNode) => boolean>
+
+/** A measure that is true or false counts nodes. */
+export const TOTALS = {
+  nodes: () => 1,
+  bytes: (node) => heldBytesOf(node) + (node.asked?.bytes ?? 0),
+  mapConcurrency: (node) => node.spec.concurrency ?? 0,
+  runningTasks: isRunningTask,
+  /** The steps that have not ended. That includes a function's own node, but no compensation. */
+  unsettled: (node) => isForwardStep(node) && !isSettled(node),
+  /** A graph completes without the signals that nothing needs. */
+  optionalSignals: ({ status, spec }) => status === 'pending' && spec.type === 'signal' && spec.onTimeout !== 'fail',
+  /** A function's run completes without the children that need nothing more from it. */
+  independentChildren: isIndependentChild,
+  begunCompensations: (node) => node.spec.compensates !== undefined && isActionNode(node) && !isUntouched(node),
+  activeTransactions: (node) =>
+    node.kind === 'transaction' && (node.isInDoubt || node.status === 'retrying' || node.status === 'waiting'),
+  delivered: (node) => node.delivery === 'delivered',
+  /** The steps that will give the function a turn even if no signal comes. */
+  comingOutcomes: hasOutcomeComing,
+  spillableBytes: (node) => (node.delivery === 'ready' && !hasCompensation(node) ? node.bytes : 0),
+  spilledReadyBytes: (node) => (node.delivery === 'ready' ? (node.spilledBytes ?? 0) : 0),
+} satisfies Record<string, (node: NodeState) => number | boolean>
+
+/** The order in which compensations run: those of the last step first. */
+export function byCompensationOrder(a: NodeState, b: NodeState): number {
+  return Number(b.spec.compensates) - Number(a.spec.compensates) || b.number - a.number
+}
+
+/** Whether a stopping run waits for this node before it compensates. */
+export function isForwardStep({ spec }: NodeState): boolean {
+  return spec.compensates === undefined && spec.type !== 'restartInput'
+}
+
+export function isFunctionStep(node: NodeState): boolean {
+  return node.number !== FUNCTION_NODE && isForwardStep(node)
+}
+
+export function takesSignals({ spec }: Pick<NodeState, 'spec'>): boolean {
+  return spec.type === 'signal' || spec.type === 'handler'
+}
+
+export function isUntouched({ status, startedAt, awaitsDecision }: ActionNode): boolean {
+  return status === 'pending' && startedAt === undefined && !awaitsDecision
+}
+
+export function requiredIntentOf(node: TransactionNode): TransactionNode['intent'] {
+  if (!node.isInDoubt) return 'none'
+  return node.status === 'running' ? 'open' : 'closed'
+}
+
+export function hasOrders({ toStop, toRetry = [] }: Children): boolean {
+  return toStop.length > 0 || toRetry.length > 0
+}
+
+function isQueued({ status, spec }: WorkerNode): boolean {
+  return status === 'pending' && spec.type === 'step'
+}
+
+function maySend(node: ActionNode): boolean {
+  if (node.kind === 'command') return node.status === 'running' && !node.isSent
+  if (node.kind !== 'children') return false
+  const { next, total, failed } = node.children
+  return hasOrders(node.children) || (node.status === 'running' && (next < total || failed.length > 0))
+}
+
+function isIndependentChild(node: NodeState): boolean {
+  if (node.kind !== 'children' || node.spec.type !== 'child' || node.status !== 'running') return false
+  return node.children.open.length > 0 && node.cancelReason === undefined && !node.hasNoWorker && !isRefused(node)
+}
+
+function hasOutcomeComing(node: NodeState): boolean {
+  if (node.delivery !== undefined) return node.delivery === 'ready'
+  return node.kind === 'wait' ? node.spec.ms !== undefined : isFunctionStep(node)
+}

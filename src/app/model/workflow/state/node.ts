@@ -1,0 +1,229 @@
+/**
+ * The state of one step of a run, by kind. The other files of this folder have the transitions of each kind.
+ *
+ * | kind | steps | ends with |
+ * |---|---|---|
+ * | `job` | a task, an inline step, a workflow function | the report of a worker |
+ * | `transaction` | `ctx.transaction` | the same, or its result row |
+ * | `command` | a command of an entity | the entity's reply |
+ * | `children` | a child, a map | the outcomes of child runs |
+ * | `wait` | a timer, signal, handler, condition, catch or restart input | an event of the run itself |
+ */
+
+import type { CancelReason, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../api/types.js'
+import { hasChildren, isAction, type NodeSpec } from '../graphs/graph.js'
+import type { ValueKey } from '../rows/large-values.js'
+import type { KeyOrigin, StuckReport } from './child-protocol.js'
+
+export type NodeState = ActionNode | WaitNode
+/** A step that does work, and so can fail and be compensated. */
+export type ActionNode = WorkerNode | CommandNode | ChildrenNode
+/** A step whose attempts run on workers. */
+export type WorkerNode = JobNode | TransactionNode
+
+/** The number of the node that runs a workflow function. It is a task that adds the other nodes. */
+export const FUNCTION_NODE = 0
+
+export const NO_VALUE = { value: undefined, bytes: 0 }
+
+interface BaseNode extends FunctionStep {
+  readonly spec: NodeSpec
+  readonly name: string
+  readonly number: number
+  status: TaskStatus | SignalStatus
+  updatedAt: number
+  /** When the node's inputs became ready, and its limits first allowed it to start. */
+  startedAt?: number
+  /** The number of the last restart that reset this node, or 0. For a function, the number of restarts in its round. */
+  execution: number
+  /** When the wait ends, or the next attempt starts. */
+  dueAt: number | null
+  value: unknown
+  /** The encoded size of `value`, or 0 if the node has no value. */
+  bytes: number
+}
+
+/** What a step of any kind has if a workflow function has asked for it. */
+interface FunctionStep {
+  /** `after` is the step whose outcome the function had just received. `bytes` is the encoded size of the spec. */
+  asked?: { readonly at: number; readonly after: string | null; readonly bytes: number }
+  /**
+   * Once the step has ended, its outcome is `ready` for a turn, and then `delivered`. A failure that the function does
+   * not catch is `uncaught`, and an outcome that it will never receive is `abandoned`.
+   */
+  delivery?: 'ready' | 'delivered' | 'uncaught' | 'abandoned'
+  /** Set if the step was cancelled before it had ended. It may still succeed. */
+  cancelReason?: CancelReason
+  /** See `StoredOutcome.entry`. */
+  outcomeEntry?: number
+  /** The size of the value, if that is in a row of the journal. */
+  spilledBytes?: number
+}
+
+interface BaseAction extends BaseNode {
+  /** See causes.ts. It is set before the first attempt, and stays even if an operator overrides an input. */
+  cause?: string
+  /** Incremented whenever the node becomes 'running'. It tells the reports of this attempt from earlier ones. */
+  jobNumber: number
+  /** The number of failed attempts. */
+  failures: number
+  /** The node is ready, but no host has its task, or accepts its message. */
+  hasNoWorker: boolean
+  error: string | null
+  failure?: TaskFailure
+  /** What a function receives if `failure` is truncated. The effects of the commit move it to a row of the journal. */
+  wholeFailure?: TaskFailure | 'spilled'
+  /** Some attempt has ended without a result, and may have had an effect nevertheless. */
+  isUncertain?: true
+  /** The work has succeeded, but its result could not be stored. A retry would repeat the effect. */
+  isResultLost?: true
+  /** A handler has succeeded, here or in a child, but its result was not used. Its effect may be a second one. */
+  hasLateResult?: true
+  /** Identifies the last few results that were reported, once the step may have had more than one. */
+  resultIds?: string[]
+  /** Another node undoes this one. */
+  isCompensated?: true
+  /** This compensation is stuck because only an operator can find out whether there is anything to undo. */
+  awaitsDecision?: true
+  /** The step that this compensation undoes had a late result when the compensation had already been decided. */
+  missedLateResult?: true
+}
+
+export interface JobNode extends BaseAction {
+  readonly kind: 'job'
+  /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
+  deferrals: number
+  /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
+  losses: number
+  crashes: number
+  /** What a worker has reported about the job since it was last dispatched. */
+  notice?: 'suspected' | 'interrupted'
+  /** The host on which the handler is still running, long after its attempt has failed. The run waits for it. */
+  overdueOn?: string
+  progress?: Progress
+  writer?: OutputWriter
+}
+
+export interface TransactionNode extends Omit<JobNode, 'kind'> {
+  readonly kind: 'transaction'
+  /** The step may have committed. Whatever its status, it has no outcome until the run knows. */
+  isInDoubt: boolean
+  /** Whether the intent row of a step that is in doubt exists. With 'none', the step has no result row either. */
+  intent: 'open' | 'closed' | 'none'
+}
+
+export interface CommandNode extends BaseAction {
+  readonly kind: 'command'
+  /** The message is in the outbox. */
+  isSent: boolean
+}
+
+export interface ChildrenNode extends BaseAction {
+  readonly kind: 'children'
+  children: Children
+  /** For a map that compensates another, the items that `missedLateResult` concerns. */
+  lateItems?: number[]
+}
+
+export interface WaitNode extends BaseNode {
+  readonly kind: 'wait'
+  /** When the time of a function's wait ran out. It stays pending until the signals from before are delivered. */
+  expiredAt?: number
+  /** How often a restart input has been set. */
+  restarts?: number
+}
+
+export interface SizedValue {
+  readonly value: unknown
+  readonly bytes: number
+}
+
+/** The call of a handler whose chunks are a step's output. `revision` is that of the commit that has admitted it. */
+export interface OutputWriter {
+  readonly host: string
+  readonly serial: number
+  readonly jobNumber: number
+  readonly revision: number
+}
+
+/** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
+export interface Progress extends SizedValue {
+  readonly at: number
+}
+
+/** A child run: the index of its item, and the `jobNumber` under which it was started. */
+export type Child = readonly [item: number, attempt: number]
+
+/** The last report of an open child that is stuck. */
+export type StuckChild = readonly [
+  item: number,
+  repair: StuckReport['repair'],
+  phase: StuckReport['phase'],
+  cause?: StuckCause,
+]
+
+/** The progress of a child or map node. Apart from `results`, its size is bounded by the node's concurrency. */
+export interface Children {
+  /** The number of items. */
+  total: number
+  /** The first item that has never been started. Each earlier one is open, failed or completed. */
+  next: number
+  completed: number
+  readonly open: Child[]
+  /** The children that have ended without a result. A retry starts their items again. */
+  readonly failed: Child[]
+  /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
+  uncertain?: number[]
+  /** For those items, the child whose idempotency keys a retry takes over. */
+  keyOrigins?: (readonly [item: number, origin: KeyOrigin])[]
+  /** An operator has changed the list after the first item had started. */
+  isOverridden?: true
+  /** Describes the effects of a failed child that a retry would repeat. Such a retry must be forced. */
+  repeatedByRetry?: string
+  /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
+  deferred?: number[]
+  /** The open children that have yet to be sent a cancel or terminate message. */
+  toStop: Child[]
+  /** It is missing rather than empty. */
+  stuck?: readonly StuckChild[]
+  /** The open children that have yet to be told of an operator's retry. */
+  toRetry?: Child[]
+  lastCompleted?: Child
+  /** Why the last child could not start with the required versions, and since when that has been so. */
+  refusal?: { readonly error: string; readonly since: number }
+  /** An operator has allowed the children to use other versions than those that the run started with. */
+  isUnpinned?: true
+  /** The results of a map by item. `bytes` is their encoded size. */
+  results: unknown[]
+  bytes: number
+  /** Set once the results of a map are too large for the run: the size of those that are stored apart. */
+  largeBytes?: number
+  /** The newest `ResultPage`. The results in it and in earlier pages are undefined in `results`. */
+  lastPage?: ValueKey
+}
+
+/** Uses `Object.assign`, because in V8 an object that starts with a spread gets a hidden class of its own. */
+export function newNode(spec: NodeSpec, { name, number, at }: { name: string; number: number; at: number }): NodeState {
+  const node: BaseNode = {
+    spec,
+    name,
+    number,
+    status: 'pending',
+    updatedAt: at,
+    execution: 0,
+    dueAt: null,
+    value: undefined,
+    bytes: 0,
+  }
+  if (!isAction(spec)) return Object.assign(node, { kind: 'wait' as const })
+  const action = Object.assign(node, { jobNumber: 0, failures: 0, hasNoWorker: false, error: null })
+  if (spec.type === 'command') return Object.assign(action, { kind: 'command' as const, isSent: false })
+  if (hasChildren(spec)) return Object.assign(action, { kind: 'children' as const, children: noChildren() })
+  const job = Object.assign(action, { deferrals: 0, losses: 0, crashes: 0 })
+  if (!spec.isTransaction) return Object.assign(job, { kind: 'job' as const })
+  return Object.assign(job, { kind: 'transaction' as const, isInDoubt: false, intent: 'none' as const })
+}
+
+export function noChildren(): Children {
+  return { total: 1, next: 0, completed: 0, open: [], failed: [], toStop: [], results: [], bytes: 0 }
+}

@@ -1,0 +1,75 @@
+/** Finds a run's permits without a scan. Like the `NodeIndex`, it is derived from the state, and never stored. */
+import { processWide } from '../../../../common/base/process-wide.js'
+import { indexOf } from './node-index.js'
+import type { Permit, RunState } from './run.js'
+
+/** The number of a node, or undefined for the run as a whole. */
+type Holder = number | undefined
+
+const indexes = processWide('permitIndexes', new WeakMap<RunState['nodes'], PermitIndex>())
+
+export function permitIndexOf(run: RunState): PermitIndex {
+  let index = indexes.get(run.nodes)
+  if (index === undefined) {
+    index = new PermitIndex(run)
+    indexes.set(run.nodes, index)
+  }
+  return index
+}
+
+class PermitIndex {
+  readonly #run: RunState
+  readonly #bySerial = new Map<number, Permit>()
+  readonly #byHolder = new Map<Holder, readonly Permit[]>()
+  readonly #changed: Set<number>
+
+  constructor(run: RunState) {
+    this.#run = run
+    this.#changed = indexOf(run).changedWithLimits
+    for (const permit of run.permits ?? []) this.#enter(permit)
+  }
+
+  get(serial: number): Permit | undefined {
+    return this.#bySerial.get(serial)
+  }
+
+  of(holder: Holder): readonly Permit[] {
+    return this.#byHolder.get(holder) ?? []
+  }
+
+  /** Adds a permit to the run. */
+  add(permit: Permit): void {
+    this.#run.permits ??= []
+    this.#run.permits.push(permit)
+    this.#enter(permit)
+  }
+
+  /** Removes a permit from the run. */
+  remove(permit: Permit): void {
+    const { permits = [] } = this.#run
+    permits.splice(permits.indexOf(permit), 1)
+    this.#bySerial.delete(permit.serial)
+    const others = this.of(permit.node).filter((each) => each !== permit)
+    if (others.length === 0) this.#byHolder.delete(permit.node)
+    else this.#byHolder.set(permit.node, others)
+  }
+
+  /** Returns those who may have something to request or release. The run itself is always among them. */
+  changedHolders(): Holder[] {
+    return [undefined, ...[...this.#changed].sort((a, b) => a - b)]
+  }
+
+  markChanged(holder: Holder): void {
+    if (holder !== undefined) this.#changed.add(holder)
+  }
+
+  clearChanges(): void {
+    this.#changed.clear()
+  }
+
+  #enter(permit: Permit): void {
+    this.#bySerial.set(permit.serial, permit)
+    this.#byHolder.set(permit.node, [...this.of(permit.node), permit])
+    this.markChanged(permit.node)
+  }
+}

@@ -1,0 +1,102 @@
+/** Derives from a run's state which permits it needs. A `node` of undefined stands for the run as a whole. */
+
+import { encode } from '../../entity/values.js'
+import { type LimitSpec, limiterIdOf } from '../../limit/protocol.js'
+import type { NodeSpec } from '../graphs/graph.js'
+import { indexOf } from './node-index.js'
+import { permitIndexOf } from './permit-index.js'
+import { isFinished, nodeAt, type Permit, type RunState } from './run.js'
+import { isActionNode } from './status.js'
+
+/** The encoded size of a `Permit`, without the id of its limiter. */
+const PERMIT_BYTES = 128
+
+/** A limit, with the id of its limiter for one run. */
+export interface NeededLimit {
+  readonly id: string
+  readonly spec: LimitSpec
+}
+
+/**
+ * Puts limits into the order in which they are acquired. All runs use the same order, so they cannot deadlock. Limits
+ * with keys come first, so that work that is held back by its own key has no permit of a limit that all keys share.
+ */
+export function inAcquisitionOrder(specs: readonly LimitSpec[] = [], fairnessKey: string): NeededLimit[] {
+  const limits = specs.map((spec) => ({ id: limiterIdOf(spec, fairnessKey), spec }))
+  const isShared = ({ spec }: NeededLimit) => Number(spec.key === undefined)
+  return limits.sort((a, b) => isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1))
+}
+
+export function limitsOf(run: RunState, node: number | undefined): NeededLimit[] {
+  return inAcquisitionOrder(node === undefined ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
+}
+
+/** Returns the first limit that a waiter has not been granted. */
+export function nextLimitOf(run: RunState, node: number | undefined): NeededLimit | undefined {
+  const permits = neededPermitsOf(run, node)
+  return limitsOf(run, node).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
+}
+
+export function isWaiter(run: RunState, node: number | undefined): boolean {
+  return node === undefined ? run.isWaiting === true && !isFinished(run.status) : run.nodes[node]?.status === 'waiting'
+}
+
+/** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
+export function awaitedLimitOf(run: RunState, node: number | undefined): string | undefined {
+  return isWaiter(run, node) ? nextLimitOf(run, node)?.id : undefined
+}
+
+/** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
+export function waitersOf(run: RunState): (number | undefined)[] {
+  if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
+  return indexOf(run)
+    .members('waitingForPermit')
+    .map(({ number }) => number)
+}
+
+/** Returns the ids of all limits that a run or its steps are waiting for. */
+export function awaitedLimitsOf(run: RunState): string[] {
+  return [...new Set(waitersOf(run).flatMap((node) => nextLimitOf(run, node)?.id ?? []))]
+}
+
+/** The start time distinguishes the run from deleted runs with the same id. */
+export function tagOf({ startedAt }: RunState, { serial }: Permit): string {
+  return `${startedAt}.${serial}`
+}
+
+/** Returns the ids of the concurrency limits that a run and its ancestors hold until they end. */
+export function heldLimitsOf(run: RunState): string[] {
+  const own = limitsOf(run, undefined).filter(({ spec }) => spec.settings.concurrency !== undefined)
+  return [...(run.ancestorLimits ?? []), ...own.map(({ id }) => id)]
+}
+
+export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasStarted }: Permit): boolean {
+  if (hasStarted && !grant?.hasConcurrency) return false
+  if (number === undefined) return !isFinished(run.status)
+  const node = run.nodes[number]
+  if (!isActionNode(node)) return false
+  if (node.status === 'waiting') return jobNumber === node.jobNumber + 1
+  // A task without a worker would keep the permit from others for as long as it is stuck.
+  return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
+}
+
+export function neededPermitsOf(run: RunState, node: number | undefined): Permit[] {
+  const permits = run.permits === undefined ? [] : permitIndexOf(run).of(node)
+  return permits.filter((permit) => isNeeded(run, permit))
+}
+
+/** Records whether the current attempt of a node may have started, and so counts toward the rates of its limits. */
+export function setMayHaveStarted(run: RunState, node: number | undefined, mayHaveStarted: boolean): void {
+  for (const permit of neededPermitsOf(run, node)) permit.mayHaveStarted = mayHaveStarted
+}
+
+/** Returns how much the permits of a step may add to the run's state, which counts toward its size limit. */
+export function permitBytesOf({ limits = [] }: NodeSpec, fairnessKey: string): number {
+  return limits.reduce((sum, spec) => sum + PERMIT_BYTES + encode(limiterIdOf(spec, fairnessKey)).length, 0)
+}
+
+/** Describes why work that needs this limit would wait for its own run. */
+export function selfDeadlock(what: string, limit: string) {
+  const problem = `${what} needs the limit ${limit}, which its own run or an ancestor holds, so it could wait for ever`
+  return { name: 'Error', code: 'LIMIT_DEADLOCK', message: `${problem}; use separate limits for the two` }
+}

@@ -1,0 +1,343 @@
+/**
+ * The state of a workflow run. The semantics follow Flipkart's Flux.
+ *
+ * A *node* is a step of the graph. A *job* is one attempt of a task. A *stuck* task
+ * has failed permanently and awaits repair. A *restart* sets a restart input, and restarts its task and everything
+ * downstream, like a reset in Temporal.
+ *
+ * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
+ * record a result and lose the tasks that this result unblocks.
+ */
+
+import { assert } from '../../../../common/base/assert.js'
+import type { UseCounts } from '../../entity/rows.js'
+import type { Grant, LimitSpec, Position } from '../../limit/protocol.js'
+import type { Priority } from '../../limit/types.js'
+import type { Labels, RunStatus, StepError } from '../api/types.js'
+import { isEdge, type NodeInput } from '../graphs/graph.js'
+import type { Versions } from '../graphs/versions.js'
+import type { ValueKey } from '../rows/large-values.js'
+import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
+import { type ActionNode, FUNCTION_NODE, type NodeState, type SizedValue, type WorkerNode } from './node.js'
+import { hasValue, isActionNode, isSettled, runsOnWorker } from './status.js'
+
+/**
+ * The limit on the total size of a run's input, graph and values. With the limits on its errors and its
+ * inbox, it keeps a run's state within one row.
+ */
+export const VALUES_BYTES_MAX = 512 * 1024
+/**
+ * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
+ * starts with one suspect at a time, to tell the cause from the jobs that only ran beside it.
+ */
+export const LOSSES_UNTIL_SUSPECT = 2
+
+/** A permit that a run has requested, and has not released yet. */
+export interface Permit {
+  /** Unique within the run. */
+  readonly serial: number
+  /** The id of the limiter. */
+  readonly limit: string
+  /** The attempt that the permit is for. Both are missing if it is for the run as a whole. */
+  readonly node?: number
+  readonly jobNumber?: number
+  position?: Position
+  grant?: Grant
+  mayHaveStarted?: boolean
+  /** The work is known to have begun. This is tracked only if the limit has a rate. */
+  hasStarted?: true
+}
+
+/** Why a run is stopping its steps and compensating them, or has done so. */
+export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
+
+/** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
+export type Ending = SizedValue &
+  ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
+
+/** Identifies one call of a function's job on a worker. `sequence` is that of its last recorded report. */
+export interface FunctionJobId {
+  readonly host: string
+  readonly serial: number
+  readonly sequence: number
+}
+
+/** The hashes of a signal's idempotency key and of its data. */
+export type SignalKey = readonly [key: string, data: number]
+
+/** What a signal or an update is for. A wait or handler takes those with the same address. */
+export interface Address {
+  readonly name: string
+  readonly question?: string | undefined
+  readonly isUpdate?: boolean | undefined
+}
+
+/** A signal or an update in the inbox. */
+export interface QueuedSignal extends SizedValue, Address {
+  readonly at: number
+  /** The signal has no data. Its `value` may still be null. */
+  readonly isEmpty?: true
+  /** The id of an update. */
+  readonly update?: string
+}
+
+/** A value of `ctx.publish`. Its `version` is unique within the run. */
+export interface Publication extends SizedValue {
+  readonly name: string
+  readonly version: number
+  readonly round: number
+}
+
+/** What the run of a workflow function has besides its nodes. */
+export interface FunctionState {
+  /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
+  round: number
+  entries: number
+  /** A restart has withdrawn the first turn, and the function has not been called again yet. */
+  startsOver?: true
+  /** Step numbers are never reused. */
+  nextNumber: number
+  /** The steps whose outcomes the function has yet to receive, in the order in which they ended. */
+  ready: number[]
+  /** Incremented whenever there is new work for the function's job. */
+  wakeups: number
+  /** The job that may append to the journal and run inline steps, from its first report until its end. */
+  job?: FunctionJobId
+  /** See reducers/advance-function.ts. */
+  phase: { readonly name: 'active' | 'closed' } | { readonly name: 'cleanup'; readonly deadline: number }
+  /** Set once the function has returned or thrown. */
+  ending?: Ending
+  returnedAt?: number
+  /** Why the run will stop once the function has unwound. It takes precedence over `ending`. */
+  unwinding?: Stop
+  /** How many steps of this round were refused, because they were asked for after a cancellation. */
+  refusals: number
+  /** The inbox, oldest first. */
+  signals: QueuedSignal[]
+  signalKeys?: SignalKey[]
+  /** The updates that have no answer yet, and the last ones that have. */
+  openUpdates: SignalKey[]
+  answeredUpdates: SignalKey[]
+  published: Publication[]
+  lastPublishedVersion: number
+  /** The last warnings, and those that have yet to get their event and their line in the log. */
+  warnings: string[]
+  newWarnings: string[]
+  /** The first step that may have had an effect, and has left the state without being undone. */
+  firstEffect?: string
+}
+
+export interface FunctionRun extends RunState {
+  readonly function: FunctionState
+}
+
+export interface RunState {
+  version: number
+  readonly input: unknown
+  readonly fairnessKey: string
+  readonly startedAt: number
+  /** See causes.ts. It must not be shown, because `ctx.uuid` derives from it. */
+  readonly cause: string
+  /** If the id can be used again, the generation of the shard's `erasedRuns` in which the run has started. */
+  readonly generation?: number
+  /** The encoded size of the input and the graph. */
+  readonly bytes: number
+  /** The nodes by number. `indexOf` finds those in a given condition, and must be told of new ones. */
+  nodes: Record<number, NodeState>
+  readonly result: NodeInput
+  status: RunStatus
+  updatedAt: number
+  /** The number of restarts. */
+  restarts: number
+  readonly onFailure?: 'fail'
+  /** When the run times out. */
+  deadline?: number
+  readonly cleanupTimeoutMs?: number
+  readonly parent?: ParentLink
+  /** The W3C trace context of the run's start, which its tasks and messages continue. */
+  readonly traceparent?: string
+  /** For a run that can have children: the newest tasks and workflows that were hosted when its root started. */
+  readonly versions?: Versions
+  /** See `ChildOptions.keyOrigin`. */
+  readonly keyOrigin?: KeyOrigin
+  /** Set if the run is that of a workflow function. */
+  readonly function?: FunctionState
+  /** The run may have rows of output. They are `inherited` while all are those of the runs that it has replaced. */
+  hasOutput?: true | 'inherited'
+  /** See `ValueOwner`. */
+  readonly parentScope?: ValueKey
+  stop?: Stop
+  readonly priority?: Priority
+  readonly labels?: Labels
+  /** See `SchedulingOptions.owner`. */
+  readonly owner?: string
+  /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
+  readonly limits?: readonly LimitSpec[]
+  isWaiting?: true
+  /** See `ChildOptions.ancestorLimits`. */
+  readonly ancestorLimits?: readonly string[]
+  permits?: Permit[]
+  /** The serial of the last permit that was requested. */
+  permitSerial?: number
+  /** The last report to the parent, if it said that this run is stuck. */
+  reported?: StuckReport
+}
+
+/** The state of the entity that holds a run. It is empty until the run is started. */
+export interface RunEntityState {
+  run?: RunState
+  /** The last run that has had this id before. Its rows may not have been erased yet. */
+  predecessor?: Predecessor
+}
+
+export interface Predecessor {
+  readonly startedAt: number
+  /** The commit that has replaced the run. Earlier commits and output do not belong to the current run. */
+  readonly revision: number
+  readonly hasOutput: boolean
+  /** Counts the inputs of all the runs that were replaced. */
+  readonly inputs: UseCounts
+}
+
+/** Returns a run's nodes in the order of their numbers. */
+export function nodesOf({ nodes }: RunState): readonly NodeState[] {
+  return Array.isArray(nodes) ? nodes : Object.values(nodes)
+}
+
+export function actionsOf(run: RunState): ActionNode[] {
+  return nodesOf(run).filter(isActionNode)
+}
+
+export function startedRun({ run }: RunEntityState): RunState {
+  assert(run !== undefined, 'an event follows the start of its run')
+  return run
+}
+
+export function isFunctionRun(run: RunState | undefined): run is FunctionRun {
+  return run?.function !== undefined
+}
+
+export function asFunctionRun(run: RunState | undefined): FunctionRun {
+  assert(isFunctionRun(run), 'the run is that of a function')
+  return run
+}
+
+export function nodeAt({ nodes }: RunState, number: number): NodeState {
+  const node = nodes[number]
+  assert(node !== undefined, 'the run has the step')
+  return node
+}
+
+export function actionAt({ nodes }: RunState, number: number): ActionNode {
+  const node = nodes[number]
+  assert(isActionNode(node), 'the step does work')
+  return node
+}
+
+export function workerNodeAt({ nodes }: RunState, number: number): WorkerNode {
+  const node = nodes[number]
+  assert(runsOnWorker(node), 'the step runs on a worker')
+  return node
+}
+
+export function asKind<Kind extends NodeState['kind']>(
+  kind: Kind,
+  node: NodeState | undefined,
+): Extract<NodeState, { kind: Kind }> {
+  assert(node?.kind === kind, 'the step is of the expected kind')
+  return node as Extract<NodeState, { kind: Kind }>
+}
+
+export function functionNodeOf(run: RunState): WorkerNode {
+  return workerNodeAt(run, FUNCTION_NODE)
+}
+
+export function isFunctionNode(run: RunState, { number }: Pick<NodeState, 'number'>): boolean {
+  return run.function !== undefined && number === FUNCTION_NODE
+}
+
+/** Returns the step that a compensation undoes. */
+export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
+  assert(spec.compensates !== undefined, 'the step is a compensation')
+  return actionAt(run, spec.compensates)
+}
+
+/** Whether the run's output may have chunks of a step, or links to those of its children. */
+export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
+  return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
+}
+
+/** Whether the run wants this node to end as soon as possible. */
+export function isStopping(run: RunState, { spec, cancelReason }: NodeState): boolean {
+  return cancelReason !== undefined || (run.stop !== undefined && spec.compensates === undefined)
+}
+
+/** Returns why the run is stopping or has stopped, also while its function is still unwinding. */
+export function stopOf(run: RunState): Stop | undefined {
+  return run.stop ?? run.function?.unwinding
+}
+
+/** A function has its result from the moment that it returns, even if some of its steps are still open. */
+export function hasResult(run: RunState): boolean {
+  return run.status === 'completed' || (run.function?.ending?.type === 'returned' && stopOf(run) === undefined)
+}
+
+/** Whether a caller or a parent can be told how the run has ended. */
+export function hasOutcome(run: RunState): boolean {
+  return isFinished(run.status) || hasResult(run)
+}
+
+export function resultOf(run: RunState): unknown {
+  const isInEnding = isFunctionRun(run) && functionNodeOf(run).status !== 'completed'
+  return isInEnding ? run.function.ending?.value : inputValue(run, run.result)
+}
+
+export function setRunStatus(run: RunState, status: RunStatus, at: number): void {
+  if (run.status === status) return
+  run.status = status
+  run.updatedAt = at
+}
+
+/** Prepares a run that may have completed for more work. */
+export function reopen(run: RunState, at: number): void {
+  const isCompleted = run.status === 'completed'
+  if (isCompleted && run.limits !== undefined) run.isWaiting = true
+  // The time during which the run had its result does not count toward its timeout.
+  const resultAt = run.function?.returnedAt ?? (isCompleted ? run.updatedAt : at)
+  if (run.deadline !== undefined) run.deadline += at - resultAt
+}
+
+export function isFinished(status: string): boolean {
+  return status !== 'running' && status !== 'stuck'
+}
+
+/** The actions that have this node as an input. */
+export function dependentsOf(run: RunState, node: number): ActionNode[] {
+  return actionsOf(run).filter(({ spec }) => spec.inputs.some((it) => isEdge(it) && it.node === node))
+}
+
+/** Whether the value of a node goes into the message of a command, which cannot carry a `LargeValue`. */
+export function feedsCommand(run: RunState, node: NodeState): boolean {
+  return dependentsOf(run, node.number).some(({ spec }) => spec.type === 'command')
+}
+
+/** The nodes that depend on this one, directly or indirectly. */
+export function downstreamOf(run: RunState, origin: number): NodeState[] {
+  const nodes = nodesOf(run)
+  const reached = new Set([origin])
+  return nodes.filter(({ spec }, at) => spec.inputs.some((it) => isEdge(it) && reached.has(it.node)) && reached.add(at))
+}
+
+/** Returns the step that the workflow returns, if it has ended without the value that the result requires. */
+export function missingResultOf({ nodes, result }: RunState): NodeState | null {
+  const source = isEdge(result) && !result.optional ? nodes[result.node]! : null
+  return source !== null && isSettled(source) && !hasValue(source) ? source : null
+}
+
+export function inputValues(run: RunState, { spec }: NodeState): unknown[] {
+  return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
+}
+
+export function inputValue({ nodes }: RunState, input: NodeInput): unknown {
+  return isEdge(input) ? nodes[input.node]!.value : input.value
+}

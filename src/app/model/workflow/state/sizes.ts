@@ -1,0 +1,53 @@
+/** Keeps the values in a run's state within its size limit. */
+
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { appLimits } from '../../entity/limits.js'
+import { encode, encodeChecked } from '../../entity/values.js'
+import type { NodeState } from './node.js'
+import { indexOf } from './node-index.js'
+import { type RunState, VALUES_BYTES_MAX } from './run.js'
+import { hasCompensation, heldBytesOf } from './status.js'
+
+const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
+
+/**
+ * Returns how many bytes a value counts toward the run's size limit. The value must already be known to be storable.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
+ */
+export function sizeOf(what: string, value: unknown): number {
+  // Nest the value as deeply as any row will, so that a depth error surfaces here and not when the row is encoded.
+  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
+  if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
+  return length
+}
+
+/**
+ * Returns a `TOO_LARGE` error if giving `node` a value of this size would exceed the run's size limit, otherwise null.
+ * The value replaces all that the node holds.
+ */
+export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+  // A function's run can move a result to a row, unless it is still being collected or a compensation needs it.
+  const canSpill = run.function !== undefined && node.spec.type !== 'map' && !hasCompensation(node)
+  return canSpill ? null : roomError(run, node, bytes)
+}
+
+/** Like `sizeLimitError`, for a value that must stay in the run's state. */
+export function roomError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+  // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
+  if (node.spec.compensates !== undefined) return null
+  const availableBytes = availableBytesOf(run) + heldBytesOf(node)
+  return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
+}
+
+export function availableBytesOf(run: RunState): number {
+  return VALUES_BYTES_MAX - run.bytes - (run.function?.ending?.bytes ?? 0) - indexOf(run).total('bytes')
+}
+
+export function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
+  const advice = 'keep large data in the store or elsewhere, and pass its key'
+  return new HoldfastError(
+    'TOO_LARGE',
+    `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`,
+  )
+}

@@ -1,0 +1,112 @@
+/** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
+
+import { isEqualValue } from '../../entity/equality.js'
+import type { StepOutcome } from '../api/types.js'
+import { isEdge } from '../graphs/graph.js'
+import type { ActionNode } from '../state/node.js'
+import { byCompensationOrder } from '../state/node-groups.js'
+import { actionAt, actionsOf, isFunctionNode, nodeAt, type RunState, stopOf, undoneBy } from '../state/run.js'
+import { childrenOf, hasCompensation, hasFailed, isSettled, touch } from '../state/status.js'
+import { completedItems } from './children.js'
+import { stepErrorOf } from './errors.js'
+
+/** Describes the effect of a step that has started and ended. */
+export function outcomeOf(node: ActionNode): StepOutcome<unknown> {
+  const { status, spec, value } = node
+  const children = childrenOf(node)
+  // An operator who completes a rejected command or a failed transaction may have applied it by hand, or waived it.
+  if (spec.type === 'command' && status === 'completed' && node.failures > 0) return { status: 'unknown' }
+  if (spec.isTransaction && status === 'completed' && node.isUncertain) return { status: 'unknown' }
+  // The work of a step can succeed without leaving a value in the run.
+  const hasSucceeded =
+    spec.type === 'child' ? Boolean(children?.completed) : spec.type === 'command' && node.isResultLost
+  if (status === 'completed' || hasSucceeded) return { status: 'completed', value }
+  const error = node.error === null ? {} : { error: stepErrorOf(node) }
+  if (!node.isUncertain && !children?.completed) return { status: 'failed', ...error }
+  return { status: 'unknown', ...error, ...(children && { completedItems: completedItems(children) }) }
+}
+
+/** Returns the compensations in the order in which they run: those of the last step first. */
+export function compensationsOf(run: RunState): ActionNode[] {
+  const compensations = actionsOf(run).filter(({ spec }) => spec.compensates !== undefined)
+  return compensations.sort(byCompensationOrder)
+}
+
+/** A task is told the outcome and decides for itself. Other compensations cannot, so the run decides for them. */
+export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait' {
+  const { spec, jobNumber, awaitsDecision } = node
+  const step = undoneBy(run, node)
+  const children = childrenOf(step)
+  if (step.startedAt === undefined) return 'skip'
+  if (spec.type === 'task') return 'run'
+  // An operator has retried the compensation.
+  if (awaitsDecision || jobNumber > 0) return 'run'
+  // The unfinished children have run their own compensations, so undoing them here would undo them twice.
+  const isUndoneByChildren = children?.completed === 0 && !children.uncertain?.length
+  if (spec.type === 'map') return isUndoneByChildren ? 'skip' : 'run'
+  const { status } = outcomeOf(step)
+  if (status === 'completed') return 'run'
+  return status === 'failed' || isUndoneByChildren ? 'skip' : (spec.onUnknown ?? 'wait')
+}
+
+/**
+ * Marks a step whose handler has succeeded too late, and the compensations that may have come before its effect.
+ * Returns whether there are any. If the handler ran in a child, `item` is the child's item.
+ */
+export function noteLateResult(run: RunState, step: number, item?: number): boolean {
+  actionAt(run, step).isUncertain = true
+  if (run.status === 'terminated') return false
+  const overtaken = actionsOf(run).filter((node) => node.spec.compensates === step && isDecided(node))
+  for (const node of overtaken) {
+    node.missedLateResult = true
+    touch(node)
+    if (node.kind === 'children' && node.spec.type === 'map' && item !== undefined)
+      node.lateItems = [...new Set(node.lateItems).add(item)]
+  }
+  return overtaken.length > 0
+}
+
+/** Whether a run's parent need not undo a late success of this step, because the run does, or the step undoes another. */
+export function handlesLateResult(run: RunState, step: number): boolean {
+  const node = nodeAt(run, step)
+  if (node.spec.compensates !== undefined) return true
+  return stopOf(run) !== undefined && run.status !== 'terminated' && hasCompensation(node)
+}
+
+/** Whether a compensation has been started or skipped. */
+function isDecided({ status, startedAt }: ActionNode): boolean {
+  return startedAt !== undefined || status === 'skipped'
+}
+
+/** Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. */
+export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionNode | undefined {
+  const before = nodeAt(run, source).value
+  const takesValue = ({ spec }: ActionNode) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
+  const changesItem = (item: number) => !isEqualValue(Object(before)[item], Object(value)[item])
+  return compensationsOf(run).find((node) => {
+    const step = undoneBy(run, node)
+    // Overriding the input of a compensation that has failed is a deliberate repair.
+    if (isSettled(node) || hasFailed(node) || step.startedAt === undefined || !takesValue(step)) return false
+    if (step.kind === 'children' && step.spec.type === 'map')
+      return (node.spec.type === 'map' || takesValue(node)) && completedItems(step.children).some(changesItem)
+    return takesValue(node) && outcomeOf(step).status === 'completed' && !isEqualValue(before, value)
+  })
+}
+
+/** Whether each step of a finished run has had no effect, or has been compensated. */
+export function isUndone(run: RunState): boolean {
+  return run.status !== 'terminated' && run.function?.firstEffect === undefined && stepsNotUndone(run).length === 0
+}
+
+/** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
+export function stepsNotUndone(run: RunState): ActionNode[] {
+  const compensated = new Set(actionsOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
+  return actionsOf(run).filter((node) => {
+    if (isFunctionNode(run, node)) return false
+    const hasRun = node.spec.compensates === undefined && node.startedAt !== undefined
+    // A run that is terminated does not wait for the outcomes of its steps.
+    return (
+      hasRun && !compensated.has(node.number) && (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
+    )
+  })
+}

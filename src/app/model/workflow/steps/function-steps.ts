@@ -1,0 +1,143 @@
+/**
+ * Derives what a workflow function has to do from the state of its run.
+ *
+ * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
+ * step is open until a turn has delivered its outcome, or has closed it.
+ */
+
+import type { CancelReason } from '../api/types.js'
+import type { ActionNode, NodeState } from '../state/node.js'
+import { isFunctionStep } from '../state/node-groups.js'
+import { indexOf } from '../state/node-index.js'
+import { type FunctionRun, type FunctionState, functionNodeOf, nodesOf, type RunState } from '../state/run.js'
+import {
+  childrenOf,
+  hasCompensation,
+  hasFailed,
+  isActionNode,
+  isInDoubt,
+  isSettled,
+  setStatus,
+  touch,
+} from '../state/status.js'
+import { stopChildren } from './children.js'
+import { outcomeOf } from './compensation.js'
+import { recordError, stepErrorOf } from './errors.js'
+import { isStuckUndoing } from './stuck.js'
+
+export const WARNINGS_MAX = 10
+const WARNING_LENGTH_MAX = 600
+
+/** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
+export function functionSteps(run: RunState): NodeState[] {
+  return nodesOf(run).filter(isFunctionStep)
+}
+
+/** Whether the function needs a job. This is derived, so an outcome that races with a suspension cannot be lost. */
+export function hasWork(run: FunctionRun): boolean {
+  return needsFirstTurn(run.function) || run.function.ready.length > 0 || indexOf(run).size('runningInline') > 0
+}
+
+export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean {
+  return entries === 0 || startsOver === true
+}
+
+/** Whether the function cannot take a turn until its next attempt, a repair or a deploy. */
+export function isBroken(run: FunctionRun): boolean {
+  const own = functionNodeOf(run)
+  return hasFailed(own) || own.hasNoWorker
+}
+
+/** Queues the outcome of a step for the function, if the step has just ended. */
+export function collectOutcome(run: FunctionRun, node: NodeState, at: number): void {
+  const state = run.function
+  // An operator has repaired the step, or the function no longer waits for a repair.
+  if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.phase.name !== 'active')) delete node.delivery
+  if (node.delivery !== undefined || isInDoubt(node)) return
+  if (isActionNode(node)) settleFailure(run, node, at)
+  // A child that is stuck in its compensations can have no further effect, and must not hold back its parent's.
+  const hasEnded = isSettled(node) || (node.cancelReason !== undefined && isStuckUndoing(node))
+  if (!hasEnded) return
+  if (node.cancelReason === 'race') warnIfSucceeded(run, node)
+  if (state.phase.name === 'closed') return closeStep(run, node, 'abandoned')
+  node.delivery = 'ready'
+  touch(node)
+  state.ready.push(node.number)
+  state.wakeups++
+}
+
+function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
+  // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
+  if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
+  if (node.status === 'stuck') setStatus(node, 'failed', at)
+  if (node.status === 'skipped') failSkipped(run, node, at)
+}
+
+function failSkipped(run: RunState, node: ActionNode, at: number): void {
+  const error = `${node.name} was skipped, which only a step of a graph can be; return a value instead of SkipBranch`
+  setStatus(node, 'failed', at)
+  recordError(run, node, { error, failure: { name: 'SkipBranch', message: error }, isDefinite: true })
+}
+
+/** Records that the function expects nothing more of a step. Its value is dropped, unless a compensation may need it. */
+export function closeStep(run: FunctionRun, node: NodeState, delivery: 'delivered' | 'abandoned'): void {
+  const state = run.function
+  if (delivery === 'abandoned') warnIfFailed(run, node)
+  if (node.delivery === 'ready') state.ready.splice(state.ready.indexOf(node.number), 1)
+  node.delivery = delivery
+  touch(node)
+  if (hasCompensation(node)) return
+  node.value = undefined
+  node.bytes = 0
+}
+
+/** Asks a step to end. It stops like the steps of a stopping run, and the function receives its outcome as usual. */
+export function cancelStep(run: FunctionRun, node: NodeState, reason: CancelReason): void {
+  if (node.cancelReason !== undefined) return
+  if (isSettled(node)) return reason === 'race' ? warnIfSucceeded(run, node) : undefined
+  node.cancelReason = reason
+  stopChildren(node)
+  run.function.wakeups++
+}
+
+function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
+  if (!isActionNode(node)) return
+  if (node.status === 'completed' || node.isResultLost || childrenOf(node)?.completed)
+    warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
+}
+
+/** The run is about to complete, so nothing else would show that a part of its work has not been done. */
+function warnIfFailed(run: FunctionRun, node: NodeState): void {
+  const { ending, unwinding } = run.function
+  if (ending === undefined || unwinding !== undefined || node.cancelReason !== undefined) return
+  if (isActionNode(node) && node.status === 'failed') warn(run, unhandledFailure(node.name, stepErrorOf(node).message))
+}
+
+export function unhandledFailure(step: string, message: string): string {
+  return `the step ${step} failed, and the function has returned without handling that: ${message}`
+}
+
+/** Notes something that the run's author must know, in the run, its history and the log. */
+export function warn({ function: { newWarnings } }: FunctionRun, message: string): void {
+  if (newWarnings.length < WARNINGS_MAX) newWarnings.push(message.slice(0, WARNING_LENGTH_MAX).toWellFormed())
+}
+
+/** Takes a step out of the state. A parent must still learn that it may have had an effect. */
+export function removeStep(run: FunctionRun, node: NodeState): void {
+  const hasRun = isActionNode(node) && node.startedAt !== undefined
+  if (hasRun && (isInDoubt(node) || outcomeOf(node).status !== 'failed')) run.function.firstEffect ??= node.name
+  indexOf(run).remove(node)
+}
+
+/** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
+export function loseJob(run: FunctionRun, at: number): void {
+  if (run.function.job === undefined) return
+  delete run.function.job
+  for (const node of indexOf(run).members('runningInline')) {
+    node.isUncertain = true
+    delete node.overdueOn
+    touch(node)
+    // The lost attempt may have used up its start, so the next one needs new permits.
+    if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
+  }
+}

@@ -1,0 +1,19 @@
+import type { EntityMachine } from '../../entity/machine.js'
+import { indexOf } from '../state/node-index.js'
+import { isFinished, type RunEntityState } from '../state/run.js'
+
+/** Says why a run cannot be deleted yet, or returns null if it can. */
+export function deletionObstacle({ state, pending }: EntityMachine): string | null {
+  const { run } = state as RunEntityState
+  if (run === undefined) return null
+  if (!isFinished(run.status)) return `it is still ${run.status}; wait for its end, or terminate it`
+  // Its parent, children or receivers still depend on these messages.
+  const [message] = pending.messages.values()
+  if (message !== undefined)
+    return `its message to ${message.type}/${message.to} is not delivered yet; check that a host runs ${message.type}`
+  // A child that has outlived the run may use its large values, and will report to it.
+  if (run.status === 'completed' && indexOf(run).total('independentChildren') > 0)
+    return 'one of its children is still open; wait for that run, or terminate it'
+  if (indexOf(run).size('awaitingResolution') > 0) return 'the outcome of a transaction is not known yet; try again'
+  return null
+}

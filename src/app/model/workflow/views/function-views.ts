@@ -1,0 +1,55 @@
+/** Answers the requests that wait for a function: for the answer to an update, or for a published value. */
+
+import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import { rejection } from '../reducers/context.js'
+import { nextMatch } from '../reducers/inbox.js'
+import { type FunctionRun, functionNodeOf, hasResult, isFinished } from '../state/run.js'
+import { isBroken, needsFirstTurn } from '../steps/function-steps.js'
+
+/** The reply to a read of a published value. `version` is 0 if there is none. */
+export interface PublishedReply {
+  readonly value: unknown
+  readonly version: number
+  readonly isFinal: boolean
+  /** Keeps a watch from going on with a later run of the same id, which may have another owner. */
+  readonly startedAt: number
+}
+
+/** Returns 'answered' if the answer is in its row, a rejection if there will be none, or null to keep waiting. */
+export function updateOutcome(id: string, run: FunctionRun, update: string): Outcome | 'answered' | null {
+  const { answeredUpdates, openUpdates, signals, phase } = run.function
+  if (!openUpdates.some(([each]) => each === update))
+    return answeredUpdates.some(([each]) => each === update) ? 'answered' : forgottenAnswer(id)
+  const isOver = run.stop !== undefined || isFinished(run.status) || (phase.name === 'closed' && hasResult(run))
+  if (!isOver) return null
+  const fate = signals.some((each) => each.update === update)
+    ? 'reading the update'
+    : 'finishing the handler of the update'
+  return rejectionOutcome(rejection('FINISHED', `the function of ${id} has ended without ${fate}`))
+}
+
+export function forgottenAnswer(id: string): Outcome {
+  return { failed: 'OUTCOME_UNKNOWN', message: `${id} has received the update, but no longer has its answer` }
+}
+
+/** A first read, which has no `after`, waits for the signals up to `sinceMs`. A later one waits for a change. */
+export function publishedOutcome(
+  run: FunctionRun,
+  { name, after }: { name: string; after: number | null },
+  sinceMs: number,
+): Outcome | null {
+  const { value, version = 0 } = run.function.published.find((each) => each.name === name) ?? {}
+  const isFinal = isFinished(run.status)
+  const mustWait = after === null ? isBehind(run, sinceMs) : version === after
+  return mustWait && !isFinal
+    ? null
+    : { reply: { value, version, isFinal, startedAt: run.startedAt } satisfies PublishedReply }
+}
+
+function isBehind(run: FunctionRun, sinceMs: number): boolean {
+  if (functionNodeOf(run).status !== 'running' || isBroken(run)) return false
+  // A function that keeps continuing as new would otherwise never count as started.
+  const isStarting =
+    needsFirstTurn(run.function) && (run.function.round === 0 || run.function.signals.some(({ at }) => at <= sinceMs))
+  return isStarting || (nextMatch(run)?.signal.at ?? Number.POSITIVE_INFINITY) <= sinceMs
+}

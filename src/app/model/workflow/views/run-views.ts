@@ -1,0 +1,265 @@
+/** Derives the public views of a run from its state and commits: its result, graph and history. */
+import type { Handler } from '../../entity/definition.js'
+import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import type { Commit } from '../../entity/rows.js'
+import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from '../api/types.js'
+import { isEdge } from '../graphs/graph.js'
+import { rejection, runNotFound } from '../reducers/context.js'
+import { isOutputEvent } from '../reducers/output-events.js'
+import { isPermitBookkeeping } from '../reducers/permit-reducers.js'
+import { reducers } from '../reducers/reducers.js'
+import type { StuckReport } from '../state/child-protocol.js'
+import type { ActionNode, Child, ChildrenNode, NodeState, WaitNode } from '../state/node.js'
+import { indexOf } from '../state/node-index.js'
+import { awaitedLimitOf } from '../state/permit-state.js'
+import {
+  asFunctionRun,
+  hasResult,
+  inputValues,
+  isFunctionNode,
+  missingResultOf,
+  nodeAt,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+  resultOf,
+  startedRun,
+  stopOf,
+  undoneBy,
+} from '../state/run.js'
+import { isActionNode, isInDoubt, isOverdue, isRefused, retryWarningOf, runsOnWorker } from '../state/status.js'
+import { problemOf } from '../state/step-problems.js'
+import { childId, uncertainItemsToUndo, undoneMapOf } from '../steps/children.js'
+import { descendantCauseOf, describeCause, stuckChildren, stuckReportOf } from '../steps/stuck.js'
+
+/** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
+export function runOutcome(workflow: string, id: string, { run }: RunEntityState): Outcome | null {
+  const reject = (code: string, message: string) => rejectionOutcome(rejection(code, message))
+  if (run === undefined) return rejectionOutcome(runNotFound(id))
+  if (hasResult(run)) {
+    const source = run.function === undefined ? missingResultOf(run) : null
+    if (source === null) return { reply: resultOf(run) }
+    const what = source.status === 'failed' ? 'has failed' : 'was skipped'
+    return reject('SKIPPED', `run ${id} has no result because ${source.name} ${what}`)
+  }
+  if (run.status === 'running') return null
+  if (run.status === 'terminated') return reject('TERMINATED', `run ${id} was terminated`)
+  if (run.status === 'stuck') {
+    const reason = stuckReasonOf(workflow, id, run)
+    return reason === null ? null : reject('STUCK', reason)
+  }
+  const withWarnings = (message: string) => [message, ...(run.function?.warnings ?? [])].join('. Note: ')
+  if (run.stop?.status !== 'failed') return reject('CANCELLED', withWarnings(`run ${id} was cancelled`))
+  return { rejected: 'FAILED', details: { ...run.stop.error, message: withWarnings(run.stop.error.message) } }
+}
+
+/** Returns null if the run only lacks a host, and so will go on by itself. */
+function stuckReasonOf(workflow: string, id: string, run: RunState): string | null {
+  const node = indexOf(run).find('mayNeedRepair', ({ status }) => status === 'stuck')
+  if (node !== undefined && isFunctionNode(run, node))
+    return `the function of ${id} is stuck until you retry or restart the run: ${node.error}`
+  if (node !== undefined) return `${node.name} of ${id} is stuck: ${node.error}`
+  const overdue = indexOf(run).find('mayNeedRepair', isOverdue)
+  if (overdue !== undefined) return `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`
+  const report = stuckReportOf(`${workflow}/${id}`, run)
+  if (report === null || report.repair === 'host') return null
+  return `${id} waits for a descendant: ${describeCause(report.cause)}`
+}
+
+/** Returns what the owner of a run logs for an event, because nobody may be watching that run. */
+export function warningOf(runName: string, event: string, data: unknown): string | undefined {
+  const { error } = Object(data) as { error?: string }
+  const advice = `see holdfast workflow history ${runName}`
+  if (event === 'discarded') return `a task of ${runName} succeeded, but ${error}; check its effect, and ${advice}`
+  if (event === 'signalsDiscarded' || event === 'warned')
+    return `${runName}: ${error}; see holdfast workflow describe ${runName}`
+  if (event === 'childRefused')
+    return `${runName} is stuck, because a child cannot start: ${error}; see holdfast workflow describe ${runName}`
+  return undefined
+}
+
+export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
+  const { version, status, updatedAt, startedAt, input, fairnessKey, deadline, parent } = run
+  const stop = stopOf(run)
+  const { warnings = [], published = [] } = run.function ?? {}
+  const result = hasResult(run) ? resultOf(run) : undefined
+  const nodes = nodesOf(run).map((node) => nodeOf(run, node))
+  return {
+    workflow,
+    id,
+    version,
+    status,
+    updatedAt,
+    startedAt,
+    input,
+    fairnessKey,
+    ...omitUndefined({
+      result,
+      stuckOn: stuckReportOf(`${workflow}/${id}`, run)?.cause,
+      deadline,
+      labels: run.labels,
+      priority: run.priority,
+      waitingFor: awaitedLimitOf(run, undefined),
+      round: run.function?.round,
+      unreadSignals: run.function?.signals.map(({ name, value }) => ({ name, value })),
+      warnings: warnings.length > 0 ? warnings : undefined,
+      published:
+        published.length > 0 ? Object.fromEntries(published.map(({ name, value }) => [name, value])) : undefined,
+      parent: parent && { type: parent.type, id: parent.id },
+      error: stop?.status === 'failed' ? stop.error : undefined,
+      endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
+    }),
+    nodes,
+  }
+}
+
+export function nodeOf(run: RunState, node: NodeState): GraphNode {
+  const { name, spec, updatedAt, execution, startedAt, value, asked } = node
+  const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
+    const source = nodeAt(run, from)
+    return { from: source.name, isOptional: optional || source.spec.type === 'restartInput' }
+  })
+  if (asked?.after) inputs.push({ from: asked.after, isOptional: false })
+  return {
+    name,
+    type: isFunctionNode(run, node) ? 'function' : spec.type,
+    status: shownStatusOf(run, node),
+    updatedAt,
+    inputs,
+    execution,
+    failures: node.kind === 'wait' ? 0 : node.failures,
+    ...omitUndefined({ startedAt, value, dueAt: node.dueAt ?? undefined }),
+    ...(node.kind === 'wait' ? waitFieldsOf(node) : actionFieldsOf(run, node)),
+  }
+}
+
+function waitFieldsOf({ spec, status, bytes }: WaitNode): Partial<GraphNode> {
+  return omitUndefined({
+    question: spec.question,
+    isUpdate: spec.isUpdate,
+    isScheduled: (status === 'pending' && bytes > 0) || undefined,
+  })
+}
+
+function actionFieldsOf(run: RunState, node: ActionNode): Partial<GraphNode> {
+  const { spec } = node
+  const entityId = node.kind === 'command' ? inputValues(run, node)[0] : undefined
+  const progress = runsOnWorker(node) ? node.progress : undefined
+  const cause = descendantCauseOf(run, node)
+  return omitUndefined({
+    task: spec.type === 'task' ? spec.target : undefined,
+    entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
+    children: node.kind === 'children' && node.startedAt !== undefined ? childRunsOf(run, node) : undefined,
+    compensates: spec.compensates === undefined ? undefined : undoneBy(run, node).name,
+    waitingFor: awaitedLimitOf(run, node.number),
+    progress: progress && { value: progress.value, updatedAt: progress.at },
+    error: cause === undefined ? problemOf(node) : describeCause(cause),
+    failure: node.failure,
+    hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
+    isOverdue: isOverdue(node) || undefined,
+    hasLateResult: node.hasLateResult,
+    retryWarning: retryWarningOf(node),
+  })
+}
+
+function shownStatusOf(run: RunState, node: NodeState): GraphNode['status'] {
+  if (isFunctionNode(run, node)) return functionStatusOf(run, node)
+  // Unused compensations stay pending in the state, because a restart can reopen the run.
+  if (node.spec.compensates !== undefined && hasResult(run)) return 'skipped'
+  return isInDoubt(node) ? 'running' : node.status
+}
+
+/** A function that waits for its steps is running, although it has no job. */
+function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState): GraphNode['status'] {
+  if (status === 'pending' && !isWaiting) return 'running'
+  return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
+}
+
+function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
+  const { spec, children } = node
+  const { total, completed, open, failed, lastCompleted } = children
+  const idOf = (child: Child) => childId(run, node.number, child)
+  const undoesMap = spec.type === 'map' && spec.compensates !== undefined
+  const stuckItems = new Set(stuckChildren(run, node).map(([item]) => item))
+  return {
+    workflow: spec.target,
+    total: undoesMap ? undoneMapOf(run, node).completed + uncertainItemsToUndo(run, node).length : total,
+    completed,
+    open: run.status === 'terminated' ? [] : open.map(idOf),
+    ...(stuckItems.size > 0 && { stuck: open.filter(([item]) => stuckItems.has(item)).map(idOf) }),
+    failed: (run.status === 'terminated' ? [...failed, ...open] : failed).map(idOf),
+    ...(lastCompleted && { lastCompleted: idOf(lastCompleted) }),
+  }
+}
+
+/** `valueRow` says where in the journal the event's value is. */
+export type StoredHistoryEvent = HistoryEvent & {
+  readonly valueRow?: { readonly round: number; readonly node: number }
+}
+
+/** Yields the history events of one commit, and applies the commit to `state` while doing so. */
+export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<StoredHistoryEvent> {
+  const { timeMs: timestamp, events = [], call, outcome = {} } = commit
+  if ('rejected' in outcome || 'failed' in outcome) {
+    yield {
+      revision,
+      timestamp,
+      type: 'rejected',
+      error: [call?.name, ...Object.values(outcome)].join(': '),
+      changes: {},
+    }
+  }
+  for (const [name, data] of events) {
+    const type = name as keyof typeof reducers
+    const event = data as Omit<HistoryEvent, 'node'> & {
+      node?: number
+      name?: string
+      report?: StuckReport
+      spilledBytes?: number
+    }
+    const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
+    const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
+    const node = event.node === undefined ? undefined : state.run?.nodes[event.node]
+    const attempt =
+      event.host === undefined || !isActionNode(node) || type === 'discarded' ? undefined : node.failures + 1
+    ;(reducers[type] as Handler)(state, data)
+    if (type === 'replaced') continue
+    // These events only keep track of messages.
+    if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
+    // These only keep track of a function's job, and of where its values are stored.
+    if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled' || type === 'failureSpilled') continue
+    if (isOutputEvent(type) || type === 'intentChanged') continue
+    const run = startedRun(state)
+    const changed = nodesOf(run).filter((each) => {
+      // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
+      if (isFunctionNode(run, each) && each !== node && functionStatusOf(run, each) === 'running') return false
+      return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
+    })
+    const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
+    const optional = omitUndefined({
+      node: node?.name ?? event.name,
+      execution,
+      attempt,
+      host,
+      durationMs,
+      value,
+      error: event.report ? describeCause(event.report.cause) : error,
+      failure,
+      child,
+      limit: event.limit,
+    })
+    yield {
+      revision,
+      timestamp,
+      type: type === 'restartedFromInput' ? 'restarted' : type,
+      ...optional,
+      ...(event.spilledBytes !== undefined &&
+        node && { valueRow: { round: asFunctionRun(run).function.round, node: node.number } }),
+      changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
+    }
+  }
+}
+
+function omitUndefined<const T extends object>(fields: T): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
+}
