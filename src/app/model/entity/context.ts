@@ -2,18 +2,10 @@ import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/argument
 import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import {
-  definitionOf,
-  type EntityCategory,
-  type EntityDefinition,
-  expectId,
-  type Handler,
-  handlerOf,
-  timerHandlerOf,
-} from './definition.js'
-import { protectBuiltIns } from './isolation/built-ins.js'
-import { ReadOnlyAccess } from './isolation/read-only.js'
-import { expectUnshared, type Owner } from './isolation/shared-objects.js'
+import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
+import { type Execution, executionOf } from './execution.js'
+import type { ReadOnlyAccess } from './isolation/read-only.js'
+import type { Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
@@ -84,7 +76,8 @@ export class HandlerContext {
   readonly nowMs: number
   readonly #entity: ContextEntity
   readonly #commit: Commit
-  /** Null for built-in types, whose code is trusted. */
+  readonly #execution: Execution
+  /** Null if the handler gets the state itself. */
   readonly #access: ReadOnlyAccess | null
   readonly #owner: Owner
   #present: ReadonlySet<string> | null = null
@@ -102,7 +95,10 @@ export class HandlerContext {
   ): unknown {
     const ctx = new HandlerContext(entity, commit, owner)
     try {
-      const result = expectSynchronous('it', ctx.#access === null ? handler(ctx) : protectBuiltIns(() => handler(ctx)))
+      const result = expectSynchronous(
+        'it',
+        ctx.#execution.run(() => handler(ctx)),
+      )
       // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
       if (ctx.#reducerError !== null) throw ctx.#reducerError
       ctx.#access?.finish()
@@ -124,7 +120,8 @@ export class HandlerContext {
 
   private constructor(entity: ContextEntity, commit: Commit, owner: Owner) {
     this.id = entity.key.id
-    this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
+    this.#execution = executionOf(entity.definition)
+    this.#access = this.#execution.readOnlyAccess()
     this.state = this.#access?.wrap(entity.state) ?? entity.state
     this.exists = entity.exists
     this.caller = commit.call?.caller ?? commit.connected ?? commit.disconnected ?? null
@@ -184,17 +181,13 @@ export class HandlerContext {
     const { definition, limits } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
     expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
-    // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
-    const bytes =
-      data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
-    if (bytes !== null) expectUnshared('an event', data, this.#owner)
-    const copy = () => (bytes === null ? data : decode(bytes))
+    const copy = this.#execution.acceptEvent(data, limits, this.#owner)
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
       // The reducer gets its own copy, because it may mutate the data.
       const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()))
-      if (definition.category === 'entity') commit.deltas ??= []
+      if (this.#execution.recordsDeltas) commit.deltas ??= []
       if (delta !== null) commit.deltas!.push(delta)
       this.#access?.refresh()
     } catch (error) {
@@ -231,14 +224,14 @@ export class HandlerContext {
     to: string,
     ...extra: unknown[]
   ): Record<string, (...args: unknown[]) => void> => {
-    const { type, category, commands } = receiverOf(receiver, to, extra)
+    const { type, commands, expectMessageArguments } = receiverOf(receiver, to, extra)
     const sender = (name: string) => {
       return (...values: unknown[]) => {
         const commit = this.#currentCommit()
         const { limits } = this.#entity
-        expectMessageArguments(category, name, values)
+        expectMessageArguments?.(name, values)
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
-        if (this.#access !== null) expectUnshared('a message', values, this.#owner)
+        this.#execution.expectUnshared('a message', values, this.#owner)
         addMessage(this.#entity, commit, { type, to, name, args })
       }
     }
@@ -260,12 +253,6 @@ export function receiverOf(receiver: unknown, id: string, extra: readonly unknow
   expectId("the receiver's id", id)
   expectNoExtraArguments('ctx.send', extra, 'write ctx.send(Type, id).command(...args)')
   return definition
-}
-
-/** The commands of a run have further parameters for the SDK's own use, which would swallow a second value. */
-export function expectMessageArguments(receiver: EntityCategory, command: string, args: readonly unknown[]): void {
-  if (receiver === 'workflow' && (command === 'start' || command === 'signal'))
-    expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
 }
 
 /** Calls a reducer, and throws if it is asynchronous or returns a new state. */

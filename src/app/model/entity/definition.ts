@@ -14,6 +14,7 @@ import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
 import type { Indexed } from './indexes/types.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
+import { type LogPolicy, ROLLING_LOG } from './log-policy.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import { schemaMap } from './schema.js'
@@ -24,7 +25,7 @@ import type { ExpectedRun } from './visitor.js'
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
 
-/** Who implements an entity type. The code of workflow runs, consumer partitions, the scheduler and limiters is built in. */
+/** What an entity type implements: a user's entities, workflow runs, consumer partitions, the scheduler or limiters. */
 export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
 
 /** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
@@ -45,7 +46,11 @@ export interface Listing {
 
 /** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
 export interface EntityDefinition {
+  /** A label for the type's registration and for messages. The kernel never asks for it, but for the fields below. */
   readonly category: EntityCategory
+  /** Whether a user wrote the handlers and reducers. If not, they are built in and trusted. See execution.ts. */
+  readonly isUserCode: boolean
+  readonly log: LogPolicy
   readonly type: string
   readonly schemaVersion: number
   /** The `version` option of a workflow. A host can list several versions of one workflow. */
@@ -68,6 +73,8 @@ export interface EntityDefinition {
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
+  /** For built-in types: throws if `ctx.send` may not pass these arguments to a command of this type. */
+  readonly expectMessageArguments?: (command: string, args: readonly unknown[]) => void
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, ViewDefinition>
   readonly onRejected: Handler | undefined
@@ -83,7 +90,7 @@ export interface EntityDefinition {
   readonly traceparentOf?: (state: unknown) => string | undefined
   /** For built-in types: returns the warning to log once an event is committed, if there is one. */
   readonly warningOf?: (event: string, data: unknown, id: string) => string | undefined
-  /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
+  /** Computes the listing. Set only for types that are indexed by status. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
@@ -201,6 +208,8 @@ export function entity<
   const schemas = schemaMap('schemas', behavior.schemas, [...Object.keys(commands), ...Object.keys(views)])
   const definition: EntityDefinition = {
     category: 'entity',
+    isUserCode: true,
+    log: ROLLING_LOG,
     type,
     schemaVersion,
     shards,
@@ -242,7 +251,8 @@ export function builtInEntity<S, E extends Reducers<S>>(
     }
     return [name, handler] as const
   })
-  return { ...definitionOf(entity(type, model, { ...behavior, commands: Object.fromEntries(guarded) })), category }
+  const definition = definitionOf(entity(type, model, { ...behavior, commands: Object.fromEntries(guarded) }))
+  return { ...definition, category, isUserCode: false }
 }
 
 /**

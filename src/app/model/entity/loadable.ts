@@ -22,7 +22,7 @@ export function expectLoadable(
     const advice = `start a host that runs ${definition.type} with version ${storedVersion} or higher`
     throw new HoldfastError('UNAVAILABLE', `${name} was written by a newer version than its host has; ${advice}`)
   }
-  if (definition.category !== 'entity' || snapshot.state === null || registered === undefined) return
+  if (!definition.isUserCode || snapshot.state === null || registered === undefined) return
   const isNeeded = (version: number) => version >= storedVersion && version < definition.schemaVersion
   const missing = registered.migrations?.find((old) => isNeeded(old) && !definition.migrations.has(String(old)))
   if (missing !== undefined) {

@@ -6,14 +6,15 @@ import { HandlerContext, runReducer } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
 import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
+import { executionOf } from './execution.js'
 import { applyBackfills } from './fields.js'
 import type { IndexSpec } from './indexes/definition.js'
 import { EntryCache } from './indexes/entries.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
-import { type ReducerCost, reduce } from './isolation/draft.js'
+import type { ReducerCost } from './isolation/draft.js'
 import { FrozenState } from './isolation/frozen-state.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
-import { expectUnshared, type Owner } from './isolation/shared-objects.js'
+import type { Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { addMessage, deadLetterKey, parseMessageId } from './message.js'
 import { type Receiver, receiverName } from './message-queues.js'
@@ -39,7 +40,6 @@ import {
   type StoredEvent,
   type StoredShardSummary,
 } from './rows.js'
-import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { NO_USES } from './use-counts.js'
@@ -203,12 +203,11 @@ export class EntityMachine {
     this.definition = definition
     this.key = key
     this.limits = limits
-    if (definition.category === 'workflow') expectRunFormat(key, tail?.snapshot.schemaVersion)
+    if (tail !== null) definition.log.expectReadable(key, tail.snapshot)
     this.pending = new PendingWork(tail?.snapshot)
     try {
       if (tail === null) this.#reset()
-      else if (definition.category === 'entity') protectBuiltIns(() => this.#load(tail))
-      else this.#load(tail)
+      else executionOf(definition).run(() => this.#load(tail))
     } catch (error) {
       const advice = 'Its rows are unchanged: run a version that can load them'
       throw new HoldfastError('SUSPENDED', `${entityName(key)} can't be loaded: ${messageOf(error)}. ${advice}`, {
@@ -264,8 +263,7 @@ export class EntityMachine {
   /** An estimate of the state's encoded size. */
   get bytes(): number {
     const commitBytes = Number.isFinite(this.#commitBytes) ? this.#commitBytes : 0
-    // A run accumulates the data of its commits, whereas most commits of other entities overwrite existing data.
-    return this.listing === null ? Math.max(this.snapshotBytes, commitBytes / 4) : this.snapshotBytes + commitBytes
+    return this.definition.log.estimateStateBytes({ snapshotBytes: this.snapshotBytes, commitBytes })
   }
 
   /** Like `bytes`, but it also counts the copy for views. */
@@ -290,14 +288,10 @@ export class EntityMachine {
    * to keep the state storable, and have no deltas, because a deploy cannot change them.
    */
   changeState(reducer: (state: object) => void): Uint8Array | null {
-    if (this.definition.category === 'entity') {
-      const delta = reduce(this.state as object, this.#cost, reducer)
-      if (delta !== null) this.#frozen?.onChanged(delta)
-      if (delta !== null) this.#indexEntries?.onChanged(delta)
-      return delta
-    }
-    reducer(this.state as object)
-    return null
+    const delta = executionOf(this.definition).reduce(this.state as object, this.#cost, reducer)
+    if (delta !== null) this.#frozen?.onChanged(delta)
+    if (delta !== null) this.#indexEntries?.onChanged(delta)
+    return delta
   }
 
   /** Applies stored events to the state with this definition's reducers, without taking a step. */
@@ -569,7 +563,7 @@ export class EntityMachine {
     try {
       const view = handlerOf(this.definition, 'views', invocation.view)
       const run = (state: unknown) => callView(view, state, invocation)
-      if (this.definition.category !== 'entity') return this.#encodeView(run(this.state))
+      if (!this.definition.isUserCode) return this.#encodeView(run(this.state))
       if (this.#frozen?.source !== this.state) return this.#readThroughProxies(run)
       return this.#encodeView(this.#frozenState().evaluate(run))
     } catch (error) {
@@ -583,7 +577,7 @@ export class EntityMachine {
    */
   watchedView(invocation: ViewCall, previous: unknown): Outcome {
     // Built-in types have no deltas, with which a frozen copy could follow them.
-    if (this.definition.category !== 'entity') return decode(this.view(invocation))
+    if (!this.definition.isUserCode) return decode(this.view(invocation))
     try {
       const view = handlerOf(this.definition, 'views', invocation.view)
       return { reply: this.#frozenState().evaluate((state) => callView(view, state, invocation), previous) }
@@ -616,7 +610,7 @@ export class EntityMachine {
     this.#indexEntries = null
     this.pending = new PendingWork()
     this.isStale = false
-    if (this.definition.listing !== undefined) {
+    if (this.definition.log.startsEmpty) {
       this.#state = {}
       this.createdRevision = 0
       this.#commitBytes = 0
@@ -644,9 +638,8 @@ export class EntityMachine {
     return decode(bytes)
   }
 
-  /** The code of built-in types is trusted, and its replies refer to a state that it changes in place. */
   #expectUnshared(what: string, value: unknown, owner?: Owner): void {
-    if (this.definition.category === 'entity') expectUnshared(what, value, owner)
+    executionOf(this.definition).expectUnshared(what, value, owner)
   }
 
   /** Deltas apply to the version that the snapshot has, because the commit that raises it always has a snapshot. */
@@ -778,7 +771,7 @@ export class EntityMachine {
     const upgrades = this.#unmigrated !== null && (isActivity(commit) || !this.exists || commit.events !== undefined)
     if (upgrades) this.#unmigrated = null
     if (existed === this.exists) return this.#buildStep(commit, upgrades || commit.deleted)
-    if (commit.events === undefined && this.definition.category === 'entity') commit.setsState = true
+    if (commit.events === undefined && this.definition.isUserCode) commit.setsState = true
     const step = this.#buildStep(commit, true)
     const { shard, id } = this.key
     step.rows.push({ key: keys.index(shard, 'all', id), value: this.exists ? NO_VALUE : null, dedupKey: `all ${id}` })
@@ -790,9 +783,9 @@ export class EntityMachine {
    * added `live` again. Deleting it blindly, once per load, is cheaper than looking for it.
    */
   #maybeDeleteCheckpoint(commit: Commit): void {
-    const { category, presence, live } = this.definition
+    const { isUserCode, presence, live } = this.definition
     const mayBeLeftOver = presence !== undefined && live === undefined && this.exists && !this.#hasDeletedCheckpoint
-    if (category !== 'entity' || !(commit.deleted || commit.presenceCleared || mayBeLeftOver)) return
+    if (!isUserCode || !(commit.deleted || commit.presenceCleared || mayBeLeftOver)) return
     this.extraRows.push(checkpointRow(this.key, null), liveOriginRow(this.key, null))
     this.#hasDeletedCheckpoint = true
   }
@@ -852,8 +845,7 @@ export class EntityMachine {
     this.#maybeAddRetentionIndexEntry(commit, rows)
     if (isFirst) {
       this.createdAt = commit.timeMs
-      if (this.definition.listing !== undefined) commit.runFormat = RUN_FORMAT
-      else if (revision > 1) commit.isFirst = true
+      this.definition.log.markFirst(commit, revision)
     }
     if (needsSnapshot && commit.deltas !== undefined) commit.deltas = null
     const value = hasEffects ? this.#encodeEffects(commit) : encode(commit)
@@ -887,7 +879,7 @@ export class EntityMachine {
 
   #maybeAddRetentionIndexEntry({ timeMs, deleted }: Commit, rows: RowWrite[]): void {
     const { definition, key } = this
-    if (definition.category === 'workflow' || (this.exists && !Number.isFinite(definition.retentionMs))) return
+    if (!definition.log.isTrimmed || (this.exists && !Number.isFinite(definition.retentionMs))) return
     const indexMs = retentionIndexTime(definition, key.id, timeMs)
     // A deletion gets an exact entry, so that the log is purged as soon as the retention has passed.
     if (deleted) rows.push(retentionIndexRow(key, timeMs))

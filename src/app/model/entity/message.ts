@@ -26,8 +26,8 @@ export function addMessage(
   content: MessageContent,
 ): void {
   commit.sends ??= []
-  // A run that reuses the id of a deleted run also reuses its revisions, but has later timestamps.
-  const sender = definition.category === 'workflow' ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
+  // If an earlier log with this id may have had the same revisions, only the timestamp keeps the message id unique.
+  const sender = definition.log.reusesRevisions ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
   const id = `${sender}#${revision}.${commit.sends.length}`
   // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
   // size.

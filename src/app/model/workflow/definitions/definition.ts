@@ -1,4 +1,10 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import { type Schema, ValidationError } from '../../../../common/base/schema.js'
 import {
@@ -52,6 +58,7 @@ import {
 import { type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { reducers } from '../reducers/reducers.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from '../rows/large-values.js'
+import { RUN_LOG } from '../rows/run-log.js'
 import type { RunEntityState } from '../state/run.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
@@ -205,7 +212,7 @@ export function withHostedVersions(
 }
 
 function runEntity(name: string, shards: number, handlers: Record<string, Handler>): EntityDefinition {
-  return builtInEntity(
+  const definition = builtInEntity(
     'workflow',
     name,
     {
@@ -221,6 +228,13 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
       timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
     },
   )
+  return { ...definition, log: RUN_LOG, expectMessageArguments }
+}
+
+/** The commands of a run have further parameters for the SDK's own use, which would swallow a second value. */
+function expectMessageArguments(command: string, args: readonly unknown[]): void {
+  if (command === 'start' || command === 'signal')
+    expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
 }
 
 function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {

@@ -5,7 +5,7 @@ import { decodeTuple, encodeTuple } from '../../../../common/base/tuple.js'
 import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
 import type { PartitionContext } from '../../../model/consumer/partition.js'
 import type { ConsumerContext } from '../../../model/consumer/types.js'
-import { expectMessageArguments, receiverOf } from '../../../model/entity/context.js'
+import { receiverOf } from '../../../model/entity/context.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { expectUnshared } from '../../../model/entity/isolation/shared-objects.js'
 import type { Receiver } from '../../../model/entity/message-queues.js'
@@ -146,10 +146,10 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       return value === null ? undefined : decode<T>(value)
     },
     send(receiver, id, ...extra: unknown[]) {
-      const { type, category, commands } = receiverOf(receiver, id, extra)
+      const { type, commands, expectMessageArguments } = receiverOf(receiver, id, extra)
       const sender = (name: string, ...args: unknown[]) => {
         const effects = activeEffects()
-        expectMessageArguments(category, name, args)
+        expectMessageArguments?.(name, args)
         // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
         // committing.
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
