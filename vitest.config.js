@@ -1,17 +1,30 @@
 import { availableParallelism } from 'node:os'
-import { defineConfig } from 'vitest/config'
-import { WAIT } from './dist/test/support/wait.js'
-import { CONVENTIONS, ISOLATED, TIERS } from './tools/lib/tiers.mjs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { configDefaults, defineConfig } from 'vitest/config'
+import { parseCLI } from 'vitest/node'
+import { CompiledTests } from './tools/lib/compiled-tests.mjs'
+import { CONVENTIONS, findTestFiles, ISOLATED, selectTests, TIERS } from './tools/lib/tiers.mjs'
 
-const tier = process.env.HOLDFAST_TIER ?? 'default'
-if (!Object.hasOwn(TIERS, tier)) {
-  throw new Error(`HOLDFAST_TIER is '${tier}'; expected one of ${Object.keys(TIERS).join(', ')}`)
-}
-const { include, exclude } = TIERS[tier]
+const root = import.meta.dirname
 
-// Tests run against the compiled JavaScript, which is what ships and where worker threads find their entry points.
+const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)], { allowUnknownOptions: true })
+const filters = filter.map((each) => each.replace(/:\d+$/, ''))
+const { tier, cases } = selectTests({ filters, title: options.testNamePattern, tier: process.env.HOLDFAST_TIER })
+const { include } = TIERS[tier]
+const exclude = [...TIERS[tier].exclude, ...configDefaults.exclude]
+
+const compiledTests = new CompiledTests(root)
+if (process.env.TEST_SKIP_BUILD !== '1') await compiledTests.buildOrThrow()
+
+// These modules exist only after the build.
+const importSupport = (name) => import(pathToFileURL(join(root, 'dist/test/support', name)).href)
+const { WAIT } = await importSupport('wait.js')
+const { OmissionsReporter } = await importSupport('omissions-reporter.js')
+
 const settings = {
-  dir: 'dist',
+  env: { HOLDFAST_TIER: tier },
+  provide: { cases },
   setupFiles: [
     'dist/test/support/bytes-equality.js',
     'dist/test/support/restore-globals.js',
@@ -28,7 +41,7 @@ const settings = {
   hookTimeout: 300_000,
   expect: { poll: WAIT },
   // Only test files go through Vitest's transformer. Node loads everything else natively, which is faster.
-  server: { deps: { external: [/\/dist\/(?!.*\.test\.js$)/] } },
+  server: { deps: { external: [/\/dist\//] } },
 }
 
 const shared = { ...settings, name: 'shared', include, exclude: [...exclude, CONVENTIONS, ...ISOLATED], isolate: false }
@@ -36,10 +49,31 @@ const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], 
 const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude }
 
 // Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
-const spareWorkers = tier === 'unit' || tier === 'default' ? 0 : 1
+const spareWorkers = ['unit', 'default', 'regular'].includes(tier) ? 0 : 1
+
+/** Adds to the reporters of any run, including one that chooses its own with `--reporter`. */
+const reportOmissions = {
+  name: 'holdfast:report-omissions',
+  configureVitest({ vitest }) {
+    vitest.config.reporters.push(
+      new OmissionsReporter(vitest, { filters, matchingFiles: findTestFiles(root, filters) }),
+    )
+  },
+}
+
+// Every run has the first project, so the plugins that must run once go there.
+const projects = [
+  { test: conventions, plugins: [compiledTests.loadPlugin(), compiledTests.watchPlugin(), reportOmissions] },
+  { test: shared, plugins: [compiledTests.loadPlugin()] },
+  ...(tier === 'unit' ? [] : [{ test: isolated, plugins: [compiledTests.loadPlugin()] }]),
+]
 
 export default defineConfig({
+  // A build must not start another run.
+  server: { watch: { ignored: [join(root, 'dist', '**'), '**/generated/**'] } },
   test: {
+    // Vitest does not see what the tests import, because Node loads it. So a change to any source repeats all of them.
+    forceRerunTriggers: [join(root, '**/!(*.test).{ts,proto}')],
     // The projects do not inherit this setting, because `--maxWorkers` could not override it there.
     maxWorkers: availableParallelism() + spareWorkers,
     coverage: {
@@ -47,6 +81,6 @@ export default defineConfig({
       exclude: ['**/generated/**'],
       reporter: ['text-summary', 'lcov'],
     },
-    projects: [conventions, shared, ...(tier === 'unit' ? [] : [isolated])].map((test) => ({ test })),
+    projects,
   },
 })

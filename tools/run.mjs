@@ -31,7 +31,7 @@ const tasks = {
   docs: { about: 'build the documentation site in site/dist; --serve also shows it', run: buildSite },
   package: { about: 'build the tarballs of holdfast and holdfast-server, here or in the given folder', run: packInto },
   test: {
-    about: 'run a tier of tests (unit, default, slow, all, full); further arguments go to Vitest',
+    about: 'run a tier of tests (unit, default, regular, slow, all, full); further arguments go to Vitest',
     run: (args) => test({ root, args }),
   },
   verify: {

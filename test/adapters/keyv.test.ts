@@ -2,7 +2,7 @@ import { Keyv } from 'keyv'
 import { describe, expect, it } from 'vitest'
 import { KeyvHoldfast } from '../../src/adapters/keyv.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { sweep } from '../support/sweep.js'
+import { expensive } from '../support/cases.js'
 import { noise, ODD_NAMES, simulated, toArray, whileLeadersCrash } from './fixtures.js'
 
 const TWO_MB = noise(1_500_000)
@@ -21,7 +21,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  sweep(it).each([...ODD_NAMES, ['half a surrogate pair', '🙂'.slice(0, 1)]])(
+  expensive(it).each([...ODD_NAMES, ['half a surrogate pair', '🙂'.slice(0, 1)]])(
     'finds and lists a key with %s',
     simulated(async ({ db }, _: string, key: string) => {
       const keyv = open(db)
@@ -32,7 +32,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  sweep(it).each([
+  expensive(it).each([
     [0, true],
     [0.4, false],
     [999.5, false],
@@ -65,7 +65,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  sweep(it).each<[string, (keyv: Keyv) => Promise<unknown>]>([
+  expensive(it).each<[string, (keyv: Keyv) => Promise<unknown>]>([
     ['expired', (keyv) => keyv.set('key', LARGE, 5_000)],
     ['was deleted', (keyv) => keyv.delete('key')],
     ['was cleared', (keyv) => keyv.clear()],

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
-import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
+import { whyNoFsfreeze } from '../../jepsen-like-tests/faults/disk-hang.js'
+import { LoopDisk, whyNoLoopDisks } from '../../jepsen-like-tests/faults/loop-disk.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
-import { isFullVolume } from '../support/volume.js'
 import { WAIT } from '../support/wait.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
 
@@ -186,8 +186,9 @@ describe('the backup of a TLS cluster', () => {
   })
 })
 
-// This test needs root to mount a file system of its own.
-if (isFullVolume) {
+const noDisks = (await whyNoLoopDisks()) ?? (await whyNoFsfreeze())
+
+describe.skipIf(noDisks !== null)('on a file system of its own (needs root and loop devices)', () => {
   it('a power cut, full disk or kill never leaves a partial backup or a partly restored node that starts', async () => {
     const { folder, cluster, db } = await startFixture()
     const disk = await LoopDisk.create({ directory: folder, name: 'disk', mebibytes: 320 })
@@ -247,4 +248,4 @@ if (isFullVolume) {
     onTestFinished(() => restored.close())
     expect(await all(restored)).toEqual(await all(db))
   })
-}
+})

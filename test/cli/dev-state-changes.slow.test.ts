@@ -6,7 +6,6 @@ import { check, entity, RejectedError, workflow } from '../../src/app/index.js'
 import { setStopped } from '../../src/platform/deploy/operations.js'
 import { SETTINGS } from '../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../sim/serverless/platform.js'
-import { sweep } from '../support/sweep.js'
 
 type State = Record<string, unknown>
 
@@ -86,7 +85,7 @@ const withLive = (world: State): Edit => ({
 })
 
 describe('holdfast dev keeps the data without asking if an edit', () => {
-  sweep(it).each<[string, Edit, State]>([
+  it.each<[string, Edit, State]>([
     ['adds a field', withState({ tags: [] }), { tags: [] }],
     ['adds a field that depends on the id', { state: (id) => ({ ...FIRST, id }) }, { id: 'ann' }],
     ['adds a nested field', withState({ profile: { name: '', age: 1 } }), { profile: { name: 'Ann', age: 1 } }],
@@ -112,7 +111,7 @@ describe('holdfast dev keeps the data without asking if an edit', () => {
   )
 })
 
-sweep(describe).each<[string, { first?: Edit; edit: Edit; problem: string; kept: State | null }]>([
+describe.each<[string, { first?: Edit; edit: Edit; problem: string; kept: State | null }]>([
   [
     'renames a field',
     {
@@ -262,7 +261,7 @@ describe('holdfast dev', () => {
 })
 
 describe('holdfast deploy still refuses', () => {
-  sweep(it).each<[string, Edit, string]>([
+  it.each<[string, Edit, string]>([
     ['a new field', withState({ age: 0 }), 'a new field age, but is still version 1'],
     [
       'a new nested field',

@@ -7,12 +7,11 @@ import { connect, type Holdfast } from '../../src/client/index.js'
 import { startLocalCluster } from '../../src/testing/index.js'
 import { descendantsOf, haveEnded } from '../support/process-table.js'
 import { ProjectFolder } from '../support/project-folder.js'
-import { isFullVolume } from '../support/volume.js'
 import { WAIT } from '../support/wait.js'
 import { CliProcess } from './cli-process.js'
 import { CliHarness } from './harness.js'
 
-const DEPLOYS = isFullVolume ? 10 : 2
+const DEPLOYS = 10
 const SECRET = 'correct-horse-battery'
 
 const shopSource = (label: string, { version = 1, idleTimeout = '5m' } = {}) => `
@@ -104,7 +103,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
     async () => expect(await counter.add!()).toBe(++adds),
     async () => expect(await page(ready.http.shop)).toMatch(/^v\d+$/),
   ].map(async (call) => {
-    for (; !isDone; await sleep(isFullVolume ? 5 : 100)) await call().catch((error) => failures.push(error))
+    for (; !isDone; await sleep(5)) await call().catch((error) => failures.push(error))
   })
   await action().finally(() => {
     isDone = true

@@ -3,7 +3,6 @@ import * as agent from '../../examples/agent/agent.js'
 import { model } from '../../examples/agent/model.js'
 import { tools } from '../../examples/agent/tools.js'
 import { simulate } from '../../src/testing/index.js'
-import { sweep } from '../support/sweep.js'
 
 const COMPLAINT = 'Order 1042 arrived broken'
 
@@ -29,7 +28,7 @@ async function start() {
 }
 
 describe('the support agent', () => {
-  sweep(it).each([
+  it.each([
     { isApproved: true, refunds: 1, answer: /^Done/ },
     { isApproved: false, refunds: 0, answer: /not refunded/ },
   ])(
@@ -67,7 +66,7 @@ describe('the support agent', () => {
     })
   })
 
-  sweep(it).each<[string, number, number, string]>([
+  it.each<[string, number, number, string]>([
     ['at its start', 0, 35_000, 'user'],
     ['in mid-reply', 300, 5_000, 'user'],
     ['while it waits for an approval', 10_000, 1_000, 'tool'],

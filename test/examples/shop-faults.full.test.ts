@@ -8,7 +8,6 @@ import { type Line, type Order, Sku, totalCents } from '../../examples/shop/cata
 import { listOrders } from '../../examples/shop/orders.js'
 import { INITIAL_STOCK } from '../../examples/shop/stock.js'
 import { ownerOf, workerOf } from '../app/runtime/workflows/fixtures.js'
-import { isFullVolume } from '../support/volume.js'
 
 const { Account, Cart, checkout, eraseCustomer, migrate, Stock } = definitions
 type Checkout = Pick<Run, 'graph'>
@@ -100,7 +99,7 @@ async function openShop(cluster: SimulatedCluster, seed: number) {
   return { app, carrier, cluster, hosts, kill, reach, expectSold, skip }
 }
 
-describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money and stock, seed %i', (seed) => {
+describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i', (seed) => {
   function scenario(title: string, body: (shop: Awaited<ReturnType<typeof openShop>>) => Promise<void>) {
     it(title, async () => {
       const cluster = simulate({ seed, nodes: 3 })

@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/simulator/workload/operation.js'
-import { isFullVolume } from '../support/volume.js'
 import { isExplainable } from './brute-force.js'
 import { corpus } from './corpus.js'
 import { checkLinearizability } from './linearizability.js'
@@ -193,7 +192,7 @@ describe('the step limit', () => {
   })
 
   it('is enough for many thousand operations of five clients on one key, some of unknown outcome', () => {
-    const history = longRun(isFullVolume ? 50_000 : 10_000)
+    const history = longRun(50_000)
     expect(checkLinearizability(history).kind).toBe('legal')
     const stale = history.findLast((operation) => operation.op === 'get' && operation.status === 'ok')!
     const mutated = history.map((operation) =>

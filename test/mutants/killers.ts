@@ -78,16 +78,16 @@ export async function runTests(
 ): Promise<TestResult[]> {
   // Without a file, Vitest would run all of them.
   if (files.length === 0) return []
-  const dist = join(folder, 'dist')
   const report = join(folder, 'vitest.json')
   const selection = titles === undefined ? '--bail=1' : `--testNamePattern=(${titles.map(escapeRegExp).join('|')})$`
   const options = ['--configLoader=native', '--no-cache', '--reporter=json', `--outputFile=${report}`, selection]
-  const compiled = files.map((file) => join(dist, file.replace(/\.ts$/, '.js')))
+  const paths = files.map((file) => join(folder, file))
   rmSync(report, { force: true })
-  await runNode(['node_modules/vitest/vitest.mjs', 'run', ...options, ...compiled], {
+  await runNode(['node_modules/vitest/vitest.mjs', 'run', ...options, ...paths], {
     cwd: folder,
     timeoutMs: FILE_MS_MAX * files.length,
-    env: { HOLDFAST_TIER: files.some(isFullTier) ? 'full' : 'all', HOLDFAST_FIRST_FAILURE: '1' },
+    // The working copy has compiled the mutant itself, without the type checks that might reject it.
+    env: { HOLDFAST_TIER: files.some(isFullTier) ? 'full' : 'all', HOLDFAST_FIRST_FAILURE: '1', TEST_SKIP_BUILD: '1' },
   })
   if (!existsSync(report)) return []
   const { testResults } = JSON.parse(readFileSync(report, 'utf8')) as JsonTestResults
@@ -95,7 +95,7 @@ export async function runTests(
     assertionResults
       .filter(({ status }) => status === 'passed' || status === 'failed')
       .map(({ title, status, failureMessages }) => ({
-        test: stemOf(relative(dist, name)),
+        test: stemOf(relative(folder, name)),
         title,
         error: status === 'passed' ? null : firstLine(failureMessages?.[0] ?? status),
       })),

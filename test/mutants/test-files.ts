@@ -23,7 +23,7 @@ export function titlesIn(file: string): string[] {
   const { tree } = readSource(file)
   const titles: string[] = []
   visit(tree, (node) => {
-    if (!ts.isCallExpression(node) || !/^(it|test|sweep)\b/.test(node.expression.getText())) return
+    if (!ts.isCallExpression(node) || !/^(it|test|expensive)\b/.test(node.expression.getText())) return
     const [title] = node.arguments
     if (title === undefined) return
     if (ts.isStringLiteralLike(title)) titles.push(title.text)

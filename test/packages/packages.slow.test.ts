@@ -2,8 +2,6 @@
 // one file, so that they share one installation.
 
 import { afterAll, beforeAll, describe } from 'vitest'
-import { sweep } from '../support/sweep.js'
-import { isFullVolume } from '../support/volume.js'
 import { contentsSuite } from './contents.js'
 import { copiesSuite } from './copies.js'
 import { installProjects, projects, removeProjects } from './projects.js'
@@ -15,10 +13,10 @@ beforeAll(installProjects)
 afterAll(removeProjects)
 
 describe('the contents of the packages', contentsSuite)
-sweep(describe).each([
-  ['installed with npm', projects.npm, { isBrief: false }],
-  ["in pnpm's strict layout", projects.pnpm, { isBrief: !isFullVolume }],
-])('both packages, %s', (_, project, options) => usageSuite(project, options))
+describe.each([
+  ['installed with npm', projects.npm],
+  ["in pnpm's strict layout", projects.pnpm],
+])('both packages, %s', (_, project) => usageSuite(project))
 describe('the templates of holdfast new', templatesSuite)
 describe('two copies of the SDK', copiesSuite)
-describe('the SDK alone', runtimesSuite)
+describe('the SDK alone', () => runtimesSuite([{ name: 'node', command: 'node --no-addons' }]))

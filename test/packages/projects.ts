@@ -6,7 +6,6 @@ import { promisify } from 'node:util'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
 import { ProjectFolder } from '../support/project-folder.js'
-import { runsWholeSweeps } from '../support/sweep.js'
 
 /** Without hoisting, a package finds only what it declares. */
 const PNPM_ADD = 'npx --yes pnpm@10 add --config.hoist=false'
@@ -49,7 +48,7 @@ export function readPage(name: string): string {
   return readFileSync(join(root, 'docs', name), 'utf8')
 }
 
-/** Packs both packages and installs them: the SDK alone, and both of them with npm and, for whole sweeps, pnpm. */
+/** Packs both packages and installs them: the SDK alone, and both of them with npm and with pnpm. */
 export async function installProjects(): Promise<void> {
   const { sdkOnly, npm, pnpm } = projects
   const { pack } = await import(pathToFileURL(join(root, 'tools/lib/pack.mjs')).href)
@@ -64,7 +63,7 @@ export async function installProjects(): Promise<void> {
   await Promise.all([
     sdkOnly.run(installSdk),
     npm.run(installBoth),
-    runsWholeSweeps() && pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
+    pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
   ])
 }
 

@@ -1,27 +1,28 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { TlsFixture } from '../common/security/fixture.js'
-import { isFullVolume } from '../support/volume.js'
 import { loadCopy } from './programs/load-copy.js'
 import { Project, projects } from './projects.js'
 
-const NODE = { name: 'node', command: 'node --no-addons' }
-/** These are large downloads, so only the full tier installs them. */
-const OTHER_RUNTIMES = [
-  { name: 'bun', command: 'bun' },
-  { name: 'deno', command: 'deno run --allow-all' },
-]
+interface Runtime {
+  readonly name: string
+  readonly command: string
+  /** The npm package that installs the runtime, unless the machine has it already. */
+  readonly npmPackage?: string
+}
+
 const APPS_RESULT = { count: 3, result: 42 }
 
 /** Runs programs/smoke.ts in the project that has only the SDK. */
-export function runtimesSuite(): void {
+export function runtimesSuite(tested: readonly Runtime[]): void {
   let cluster: LocalCluster
   let runtimes: Project
 
   beforeAll(async () => {
     cluster = await startLocalCluster({ nodes: 1 })
     runtimes = new Project()
-    if (isFullVolume) await runtimes.run('npm init -y; npm install bun@1.5 deno@2.9')
+    const packages = tested.flatMap(({ npmPackage }) => npmPackage ?? [])
+    if (packages.length > 0) await runtimes.run(`npm init -y; npm install ${packages.join(' ')}`)
   })
 
   afterAll(async () => {
@@ -35,7 +36,7 @@ export function runtimesSuite(): void {
     await expect(createApp(cluster.db, options)).rejects.toThrow('npm install prom-client')
   })
 
-  describe.each(isFullVolume ? [NODE, ...OTHER_RUNTIMES] : [NODE])('under $name', ({ name, command }) => {
+  describe.each(tested)('under $name', ({ name, command }) => {
     const secure = new TlsFixture()
     const smoke = async (args: string, variables: NodeJS.ProcessEnv = {}) => {
       const env = { PATH: runtimes.env.PATH, HOLDFAST_ENDPOINTS: cluster.endpoints.join(), ...variables }

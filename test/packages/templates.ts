@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
-import { sweep } from '../support/sweep.js'
 import { Project, projects } from './projects.js'
 
 const LONG = { timeout: 120_000, interval: 200 }
@@ -47,7 +46,7 @@ export function templatesSuite(): void {
     expect(output).toMatch(/Tests +2 passed/)
   })
 
-  sweep(describe).each(NAMES)('%s', (name) => {
+  describe.each(NAMES)('%s', (name) => {
     let project: Project
     const run = (command: string) => project.run(`cd my-app; ${command}`, { NO_COLOR: '1' })
 

@@ -5,8 +5,8 @@ import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
 import { type Project, readPage } from './projects.js'
 
-/** Follows the tutorials in a project that has both packages. `isBrief` leaves out the long one. */
-export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }): void {
+/** Follows the tutorials in a project that has both packages. */
+export function usageSuite(project: Project): void {
   const start = (program: string, ...args: string[]) => {
     const env = { ...project.env, HOLDFAST_ENDPOINTS: endpoint }
     return new CliProcess(args, { cwd: project.path, env }, join(project.path, 'node_modules', program))
@@ -62,9 +62,7 @@ export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }):
     })
   })
 
-  if (!isBrief) describe('the tutorial', tutorialTests)
-
-  function tutorialTests(): void {
+  describe('the tutorial', () => {
     it('shows the real output of each command that follows a $ prompt', async () => {
       await run('holdfast deploy shop/app.ts --app shop --min-healthy-time 0')
       const [, address] = await dev.until(/shop serves HTTP at http:\/\/([\d.:]+)/)
@@ -82,7 +80,7 @@ export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }):
     it('has a test that passes', async () => {
       expect(await run('NO_COLOR=1 vitest run shop/app.test.ts --testTimeout 300000')).toMatch(/Tests +1 passed/)
     })
-  }
+  })
 
   it("runs the example of the SDK's README", async () => {
     const readme = readFileSync(join(project.path, 'node_modules/holdfast/README.md'), 'utf8')

@@ -7,7 +7,6 @@ import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { type Holdfast, type HoldfastError, initCluster } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
 import { CliProcess, runHoldfast } from '../cli/cli-process.js'
-import { isFullVolume } from '../support/volume.js'
 import { ServerFixture, type TestNode } from './support.js'
 
 const canMount = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0
@@ -69,7 +68,7 @@ async function tryPut(db: Holdfast): Promise<string | null> {
   )
 }
 
-it.skipIf(!canMount).each(isFullVolume ? [[[400]], [[400, 400, 400]], [[300, 520, 520]]] : [[[400]]])(
+it.skipIf(!canMount).each([[[400]], [[400, 400, 400]], [[300, 520, 520]]])(
   'a full cluster with disks of %j MiB restarts, serves scans, backups and deletes, and then frees four fifths of its disks by itself',
   async (sizesMiB) => {
     const db = await startCluster(sizesMiB)

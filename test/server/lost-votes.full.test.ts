@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
 import { CliProcess, runHoldfast } from '../cli/cli-process.js'
-import { isFullVolume } from '../support/volume.js'
 import { WAIT } from '../support/wait.js'
 import { ignoreUnavailable, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
@@ -210,52 +209,46 @@ async function blankFirstBlocks(node: TestNode): Promise<void> {
 }
 
 describe('a node whose WAL may lack votes automatically rejoins without its replicas', () => {
-  test.each(isFullVolume ? walFaults : walFaults.slice(-1))(
-    '%s: its replicas are replaced under new ids',
-    async (_, injectFault, reason) => {
-      const nodes = await fixture.cluster(3)
-      const [, , node] = nodes
-      await (await fixture.connect(nodes)).put('a', 1)
-      await node!.stop()
-      await injectFault(node!)
-      await node!.start()
-      expect(await node!.lines.find(/may have forgotten votes/)).toContain(reason)
-      expect((await readdir(inside(node!, 'aside-1'))).sort()).toEqual(expect.arrayContaining(['state']))
-      const db = await waitUntilReplaced(nodes, 3)
-      expect(await db.get('a')).toBe(1)
-      // This also holds after a restart: the initial replicas must not be recreated under ids that have voted.
-      await node!.stop()
-      await node!.start()
-      await waitUntilReplaced(nodes, 3)
-      expect(node!.lines.count(/may have forgotten/)).toBe(1)
-    },
-  )
+  test.each(walFaults)('%s: its replicas are replaced under new ids', async (_, injectFault, reason) => {
+    const nodes = await fixture.cluster(3)
+    const [, , node] = nodes
+    await (await fixture.connect(nodes)).put('a', 1)
+    await node!.stop()
+    await injectFault(node!)
+    await node!.start()
+    expect(await node!.lines.find(/may have forgotten votes/)).toContain(reason)
+    expect((await readdir(inside(node!, 'aside-1'))).sort()).toEqual(expect.arrayContaining(['state']))
+    const db = await waitUntilReplaced(nodes, 3)
+    expect(await db.get('a')).toBe(1)
+    // This also holds after a restart: the initial replicas must not be recreated under ids that have voted.
+    await node!.stop()
+    await node!.start()
+    await waitUntilReplaced(nodes, 3)
+    expect(node!.lines.count(/may have forgotten/)).toBe(1)
+  })
 })
 
 describe('a node that holds the only replicas, and whose WAL may lack data', () => {
-  test.each(isFullVolume ? walFaults : walFaults.slice(0, 1))(
-    'does not start, and nothing is touched: %s',
-    async (_, injectFault, reason) => {
-      const [node] = await fixture.cluster(1)
-      await node!.stop()
-      await cp(node!.directory, `${node!.directory}-copy`, { recursive: true })
-      await injectFault(node!)
-      const before = await readdir(node!.directory, { recursive: true })
-      const { code, message } = await rejectionOf(node!.start())
-      expect(code).toBe('FAILED_PRECONDITION')
-      expect(message).toContain('node 1 holds the only replicas of its cluster, and its WAL has lost')
-      expect(message).toContain(reason)
-      expect(message).not.toContain('rejoin')
-      expect((await rejectionOf(rejoinNode({ dataDir: node!.directory }))).message).toContain('Nothing was moved aside')
-      const after = await readdir(node!.directory, { recursive: true })
-      // Each process that locks the directory creates new files in lock.db/.
-      expect(before.filter((name) => !after.includes(name) && !/^(CLEAN$|lock\.db\/)/.test(name))).toEqual([])
-      await rm(node!.directory, { recursive: true })
-      await rename(`${node!.directory}-copy`, node!.directory)
-      await node!.start()
-      expect(await rangeCount(node!)).toBe(2)
-    },
-  )
+  test.each(walFaults)('does not start, and nothing is touched: %s', async (_, injectFault, reason) => {
+    const [node] = await fixture.cluster(1)
+    await node!.stop()
+    await cp(node!.directory, `${node!.directory}-copy`, { recursive: true })
+    await injectFault(node!)
+    const before = await readdir(node!.directory, { recursive: true })
+    const { code, message } = await rejectionOf(node!.start())
+    expect(code).toBe('FAILED_PRECONDITION')
+    expect(message).toContain('node 1 holds the only replicas of its cluster, and its WAL has lost')
+    expect(message).toContain(reason)
+    expect(message).not.toContain('rejoin')
+    expect((await rejectionOf(rejoinNode({ dataDir: node!.directory }))).message).toContain('Nothing was moved aside')
+    const after = await readdir(node!.directory, { recursive: true })
+    // Each process that locks the directory creates new files in lock.db/.
+    expect(before.filter((name) => !after.includes(name) && !/^(CLEAN$|lock\.db\/)/.test(name))).toEqual([])
+    await rm(node!.directory, { recursive: true })
+    await rename(`${node!.directory}-copy`, node!.directory)
+    await node!.start()
+    expect(await rangeCount(node!)).toBe(2)
+  })
 })
 
 test('if FORMAT is corrupt and there are no other replicas, rejoin moves nothing, repairs it, and says that this may be enough', async () => {
@@ -344,7 +337,7 @@ describe('a lost disk', () => {
     ['FORMAT is corrupt', 'FORMAT', 'holdfast', 'the file FORMAT is corrupt', false],
     ['FORMAT is missing', 'FORMAT', null, 'it has no FORMAT file but contains', false],
   ] as const
-  test.each(isFullVolume ? corruptions : corruptions.slice(0, 1))(
+  test.each(corruptions)(
     '%s: the error names a command that brings the node back',
     async (_, file, contents, expected, needsPeer) => {
       const nodes = await fixture.cluster(3)

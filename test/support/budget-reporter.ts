@@ -7,13 +7,13 @@ export interface FileTime {
   readonly seconds: number
 }
 
-/** How many seconds a file may take on two cores. The first pattern that matches applies. */
+/** How many seconds a file may take on two 2 GHz cores, with all its cases. The first pattern that matches applies. */
 const BUDGETS: readonly (readonly [pattern: RegExp, seconds: number])[] = [
   // All tests of the packages are in this file, so that they share one installation.
-  [/^test\/packages\/packages\./, 300],
-  [/\.slow\.test\.ts$/, 15],
+  [/^test\/packages\/packages\./, 600],
+  [/\.slow\.test\.ts$/, 60],
 ]
-const DEFAULT_BUDGET_SECONDS = 2
+const DEFAULT_BUDGET_SECONDS = 10
 
 function budgetOf(path: string): number {
   return BUDGETS.find(([pattern]) => pattern.test(path))?.[1] ?? DEFAULT_BUDGET_SECONDS
@@ -27,17 +27,17 @@ export function overBudget(files: readonly FileTime[]): string[] {
 }
 
 /**
- * A Vitest reporter that saves how long each file took, including its hooks, and lists the files over their budget. It
- * never fails a run, because the times depend on the machine.
+ * The Vitest reporter behind `npm test -- --budgets`. It saves how long each file took, including its hooks, and lists
+ * the files over their budget. It never fails a run, because the times depend on the machine.
  */
 export default class BudgetReporter implements Reporter {
-  #dist = ''
+  #root = ''
   #timesPath = ''
 
   onInit({ config }: Vitest): void {
     const shard = config.shard === undefined ? '' : `-${config.shard.index}`
-    this.#dist = join(config.root, 'dist')
-    this.#timesPath = join(this.#dist, 'test-times', `${process.env.HOLDFAST_TIER}${shard}.tsv`)
+    this.#root = config.root
+    this.#timesPath = join(config.root, 'dist', 'test-times', `${process.env.HOLDFAST_TIER ?? 'default'}${shard}.tsv`)
   }
 
   onTestRunEnd(modules: readonly TestModule[]): void {
@@ -45,15 +45,13 @@ export default class BudgetReporter implements Reporter {
     mkdirSync(dirname(this.#timesPath), { recursive: true })
     writeFileSync(this.#timesPath, files.map(({ path, seconds }) => `${seconds.toFixed(2)}\t${path}\n`).join(''))
 
-    // The budgets allow for one case of each sweep.
-    if (process.env.TEST_SWEEPS !== 'first') return
     const lines = overBudget(files)
     if (lines.length > 0) console.log(`Files over their time budget (see CONTRIBUTING.md):\n${lines.join('\n')}`)
     console.log(`The times of all files are in ${relative('.', this.#timesPath)}`)
   }
 
   #timeOf(file: TestModule): FileTime {
-    const path = relative(this.#dist, file.moduleId).replace(/\.js$/, '.ts')
+    const path = relative(this.#root, file.moduleId)
     return { path, seconds: file.diagnostic().duration / 1000 }
   }
 }

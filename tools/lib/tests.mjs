@@ -4,20 +4,20 @@ import { run } from './processes.mjs'
 import { TIERS } from './tiers.mjs'
 
 /**
- * Implements `npm test -- [tier] [file filters and Vitest options]`. Prints the totals as the last line,
+ * Implements `npm test -- [tier] [--budgets] [file filters and Vitest options]`. Prints the totals as the last line,
  * and resolves to the exit code.
  */
 export async function test({ root, args }) {
-  const { tier, vitestArgs, sweeps } = selectTests(args)
+  const { tier, showsBudgets, vitestArgs } = parseArguments(args)
   const reportPath = join(root, 'dist', `test-report-${process.pid}.json`)
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
   const hasOwnReporter = vitestArgs.some((arg) => arg.startsWith('--reporter'))
   const progress = hasOwnReporter ? [] : [`--reporter=${join(root, 'dist/test/support/progress-reporter.js')}`]
-  const budgets = `--reporter=${join(root, 'dist/test/support/budget-reporter.js')}`
-  const reporters = [...progress, budgets, '--reporter=json', `--outputFile.json=${reportPath}`]
+  const budgets = showsBudgets ? [`--reporter=${join(root, 'dist/test/support/budget-reporter.js')}`] : []
+  const reporters = [...progress, ...budgets, '--reporter=json', `--outputFile.json=${reportPath}`]
   const code = await run(process.execPath, [vitest, 'run', ...reporters, ...vitestArgs], {
     cwd: root,
-    env: { ...process.env, HOLDFAST_TIER: tier, TEST_SWEEPS: sweeps },
+    env: { ...process.env, HOLDFAST_TIER: tier, TEST_SKIP_BUILD: '1' },
   })
   const report = readReport(reportPath)
   rmSync(reportPath, { force: true })
@@ -30,18 +30,15 @@ export async function test({ root, args }) {
   return failed > 0 || hasForbiddenSkips || passed === 0 ? 1 : 0
 }
 
-/** A file filter without a tier searches all files, so that `npm test -- python` finds a slow test too. */
-function selectTier(args) {
-  const [first, ...others] = args
-  if (Object.hasOwn(TIERS, first)) return { tier: first, vitestArgs: others }
-  return { tier: first === undefined || first.startsWith('-') ? 'default' : 'all', vitestArgs: args }
-}
-
-/** Returns the tier, Vitest's arguments, and which cases of each sweep run (see test/support/sweep.ts). */
-export function selectTests(args) {
-  const { tier, vitestArgs } = selectTier(args)
-  const needsEveryCase = vitestArgs.some((arg) => /^(-t|--testNamePattern|--coverage)/.test(arg))
-  return { tier, vitestArgs, sweeps: needsEveryCase ? 'all' : TIERS[tier].sweeps }
+/** Separates our own arguments from Vitest's. Without a tier, vitest.config.js chooses one that fits the file filters. */
+export function parseArguments(args) {
+  const others = args.filter((arg) => arg !== '--budgets')
+  const hasTier = Object.hasOwn(TIERS, others[0])
+  return {
+    tier: hasTier ? others[0] : undefined,
+    showsBudgets: args.includes('--budgets'),
+    vitestArgs: hasTier ? others.slice(1) : others,
+  }
 }
 
 function readReport(path) {

@@ -1,17 +1,13 @@
 // The cells of the table that run on virtual time. All cells of a row share one cluster and one host.
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { simulate } from '../../../src/testing/index.js'
-import { runsWholeSweeps } from '../../support/sweep.js'
 import { checkCell, expectServed, hostCellsOf } from './harness/check-cell.js'
 import { SimulatedWorld } from './harness/simulated-world.js'
 import { FIRST_USER } from './misbehaviours.js'
 import { TABLE } from './table.js'
 
-/** The runs for every commit take every fourth cell, along diagonals, so that the sample spreads over rows and columns. */
-const STRIDE = runsWholeSweeps() ? 1 : 4
-
-for (const [row, place] of TABLE.entries()) {
-  const cells = hostCellsOf(place, 'simulated').filter((_, index) => (row + index) % STRIDE === 0)
+for (const place of TABLE) {
+  const cells = hostCellsOf(place, 'simulated')
   if (cells.length === 0) continue
 
   describe(`if ${place.name}`, () => {

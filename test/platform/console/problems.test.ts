@@ -9,7 +9,7 @@ import { clusterItems } from '../../../src/platform/console/problems.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, suspend, take, upTo } from '../../app/runtime/entities/fixtures.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 import { Analytics, bugs, causes, exportRoom, modules, nightly, Room, search } from './chat.js'
 
 afterEach(() => {
@@ -120,7 +120,7 @@ const CASES: Case[] = [
   },
 ]
 
-sweep(it).each(CASES)('$name is found with its cause, until it is repaired', ({ cause, shown, repair }) =>
+expensive(it).each(CASES)('$name is found with its cause, until it is repaired', ({ cause, shown, repair }) =>
   scenario({ modules }, async (fixture) => {
     await cause(fixture)
     expect(await problemsAfter(fixture.cluster, 35_000)).toEqual([expect.stringMatching(shown)])
@@ -156,7 +156,7 @@ describe('a failing timer', () => {
       await body(fixture)
     })
 
-  sweep(it).each<[string, (fixture: Fixture) => Promise<unknown>]>([
+  expensive(it).each<[string, (fixture: Fixture) => Promise<unknown>]>([
     ['it is cancelled', ({ app }) => app.entity(Room, 'lobby').forget()],
     ['its entity is deleted', ({ app }) => app.deleteEntity(Room, 'lobby')],
     [

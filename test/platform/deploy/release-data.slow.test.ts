@@ -9,7 +9,6 @@ import { chunksNamed, storedChunks } from '../../sim/serverless/chunks.js'
 import { intercept } from '../../sim/serverless/machine.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
-import { sweep } from '../../support/sweep.js'
 
 const working = () => [task('work', () => {})]
 
@@ -74,7 +73,7 @@ it('a refused deploy leaves no chunk', () =>
     expect(await storedChunks(platform.context())).toEqual([])
   }))
 
-sweep(it).each(['deploy', 'deletion'])(
+it.each(['deploy', 'deletion'])(
   'a deploy keeps the chunks of a release that is deleted at any step of the %s',
   (paused) =>
     withRunner(async (platform) => {

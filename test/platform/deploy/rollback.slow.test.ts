@@ -7,7 +7,6 @@ import { DEFECTS } from '../../sim/serverless/failing.js'
 import { intercept, type Program, type Runtime } from '../../sim/serverless/machine.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { type Platform, withRunner } from '../../sim/serverless/platform.js'
-import { sweep } from '../../support/sweep.js'
 
 const EARLY = 'crashes after 1.5 s'
 const LATE = 'runs out of memory after 12 s'
@@ -53,7 +52,7 @@ async function crashHosts(platform: Platform, times: number, isCausedByInput = f
 }
 
 describe('an automatic rollback', () => {
-  sweep(it).each([
+  it.each([
     ['the outage ends', 1, async () => {}],
     ['a fix is deployed', 3, (platform: Platform) => platform.deploy(program())],
   ])('to a release that cannot start either recovers when %s', (_, release, repair) =>

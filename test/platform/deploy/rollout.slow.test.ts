@@ -8,7 +8,6 @@ import { DEFECTS, OUTAGES } from '../../sim/serverless/failing.js'
 import type { Program, Runtime } from '../../sim/serverless/machine.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
-import { sweep } from '../../support/sweep.js'
 
 const EARLY = 'crashes after 1.5 s'
 const cart = (version: number) =>
@@ -199,7 +198,7 @@ describe('a deploy', () => {
 })
 
 describe('a host whose only runner is paused', () => {
-  sweep(it).each([
+  it.each([
     ['is stopped', (platform: Platform) => setStopped(platform.context(), true)],
     ['loses its spec', (platform: Platform) => platform.db.delete(deployKeys.spec(APP))],
   ])('drains when its app %s', (_, change) =>
@@ -229,7 +228,7 @@ it('a deploy warns of an old host that has frozen together with its runner', () 
     expect((await platform.deploy(program())).warnings).toEqual([expect.stringContaining('cannot be reached')])
   }))
 
-sweep(it).each([
+it.each([
   ['one app', [APP], 2],
   ['several apps', ['a', 'b', 'c', 'd'], 1],
 ])('the hosts of %s move back to a runner that has returned, and then stay', (_, apps, minHosts) =>

@@ -7,7 +7,6 @@ import { DueReader } from '../../../src/platform/runner/next-due.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
 import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
-import { sweep } from '../../support/sweep.js'
 
 const HOUR_MS = 3_600_000
 const exporting = (...definitions: object[]) => ({ settings: SETTINGS, load: () => definitions })
@@ -21,7 +20,7 @@ const touch = async (platform: Platform) => (await platform.addCaller()).entity(
 const invoke = async (platform: Platform) => (await platform.addCaller()).invoke('greet', null)
 
 describe('a sleeping app', () => {
-  sweep(it).each([
+  it.each([
     ['a timer or message of note/a', note({ expireAfter: '30m' }), touch, 0.5],
     ['deleting expired data of note', note({ retention: '6m' }), touch, 1.1],
     ['deleting expired data of greet', fn('greet', { retention: '2h', shards: 1 }, () => 'hi'), invoke, 3],

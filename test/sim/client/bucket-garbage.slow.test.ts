@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import type { Holdfast } from '../../../src/client/index.js'
-import { sweep } from '../../support/sweep.js'
 import { bytesOf, MiB, rowKinds, simulated } from './bucket-fixture.js'
 
 describe('the parts of a value are deleted in the background after', () => {
@@ -9,7 +8,7 @@ describe('the parts of a value are deleted in the background after', () => {
     throw new Error('disk error')
   }
 
-  sweep(it).each<[string, (db: Holdfast) => Promise<unknown>, string[]]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>, string[]]>([
     ['a delete', (db) => db.bucket(['b']).delete('k'), []],
     ['a plain delete', (db) => db.delete(['b', 'heads', 'string', 'k']), []],
     ['a small put', (db) => db.bucket(['b']).put('k', 1), ['heads']],

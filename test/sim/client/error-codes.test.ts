@@ -4,7 +4,7 @@ import { type App, entity, fn } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { simulate } from '../../../src/testing/simulate.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 
 type Case = readonly [title: string, call: (db: Holdfast) => Promise<unknown>]
 
@@ -54,7 +54,7 @@ const cases: Record<string, readonly Case[]> = {
 }
 
 describe.each(Object.entries(cases))('the code is %s', (code, calls) => {
-  sweep(it).each(calls)('for %s', async (_, call) => {
+  expensive(it).each(calls)('for %s', async (_, call) => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     const failed = cluster.run(() => call(cluster.db))
     await expect(failed).rejects.toMatchObject({ code, mayHaveBeenApplied: false })

@@ -3,16 +3,16 @@ import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { ConditionFailedError, type Holdfast } from '../../../src/client/index.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 import { failure, onThreeRanges } from './three-ranges.js'
 
 type Expire = (db: Holdfast, ttl: number | null) => Promise<boolean>
 
-sweep(describe).each<[string, Expire]>([
+expensive(describe).each<[string, Expire]>([
   ['db.expire', async (db, ttl) => (await db.expire('a', ttl)).updated],
   ['tx.expire', (db, ttl) => db.transaction((tx) => tx.expire('a', ttl))],
 ])('%s', (_, expire) => {
-  sweep(it).each([
+  expensive(it).each([
     ['extends a TTL', { ttl: 500 }, 5_000, { n: 1 }],
     ['shortens a TTL', { ttl: 5_000 }, 500, undefined],
     ['adds a TTL', {}, 500, undefined],

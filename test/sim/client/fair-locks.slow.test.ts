@@ -3,7 +3,6 @@ import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type Holdfast, HoldfastError, type KeyInput, type Lock } from '../../../src/client/index.js'
 import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
-import { sweep } from '../../support/sweep.js'
 import { type Fixture, onThreeRanges } from './three-ranges.js'
 
 type Acquire = (db: Holdfast) => Promise<Lock>
@@ -47,7 +46,7 @@ const storedKeys = ({ cluster }: Pick<Fixture, 'cluster'>) => [
 ]
 
 describe('the waiters of a lock', () => {
-  sweep(it).each<[string, Acquire, number, KeyInput?]>([
+  it.each<[string, Acquire, number, KeyInput?]>([
     ['a string key', (db) => db.lock('l'), 0],
     ['a tuple key', (db) => db.lock(['lock', 1]), 0],
     ['an election', (db) => db.election('l').campaign('me'), 0],

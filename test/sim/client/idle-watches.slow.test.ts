@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { putWrite } from '../../store/replicas/requests.js'
-import { sweep } from '../../support/sweep.js'
 import { dropResolverMessages, stepwise } from '../transactions/stepper.js'
 import { keyAt, ManyWatches } from './many-watches.js'
 
@@ -99,7 +98,7 @@ describe('idle watches', () => {
 })
 
 describe('puts to keys that nobody watches', () => {
-  sweep(it).each([
+  it.each([
     { where: 'outside the watched keys', keyOf: (at: number) => `z/${at}`, pollsMax: 5 },
     { where: 'between two sets of watches', keyOf: (at: number) => `m/${at}`, pollsMax: 10 },
     {

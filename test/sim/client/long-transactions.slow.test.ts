@@ -8,7 +8,6 @@ import { NO_VERSION } from '../../../src/common/base/ids.js'
 import { StreamGuard } from '../../../src/server/api/stream-guard.js'
 import { LockWaits } from '../../../src/store/replicas/requests/transactions/lock-waits.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
 import { type Fixture, failure, onThreeRanges, putAll } from './three-ranges.js'
 
 afterEach(() => vi.restoreAllMocks())
@@ -65,7 +64,7 @@ describe('a slow transaction on a key that changes twice a second', () => {
   const manyKeys = ['a', ...Array.from({ length: 50 }, (_, n) => `b/${n}`.padEnd(1_000, '.'))]
   const get = (tx: Transaction) => tx.get('a')
 
-  sweep(it).each<[string, number, (tx: Transaction) => Promise<unknown>, string]>([
+  it.each<[string, number, (tx: Transaction) => Promise<unknown>, string]>([
     ['a get', 1_200, get, 'b'],
     ['a get', 2_000, get, 'b'],
     ['a get, and a write to another range', 2_000, get, 'q'],
@@ -181,7 +180,7 @@ async function reserveForTenSeconds({ cluster, sleep }: Fixture, read: 'get' | '
 }
 
 describe('a lease outlasts a reservation of its key', () => {
-  sweep(it).each(['1s', '5s', '10s'] as const)('if it is a lock with a TTL of %s', (ttl) =>
+  it.each(['1s', '5s', '10s'] as const)('if it is a lock with a TTL of %s', (ttl) =>
     onThreeRanges(async (fixture) => {
       const lock = await fixture.db.lock('a', { ttl })
       await reserveForTenSeconds(fixture)
@@ -234,7 +233,7 @@ describe.each(['get', 'scan'] as const)("a user's reservation by a %s", (read) =
     })
   }
 
-  sweep(it).each<[string, (db: Holdfast) => Promise<unknown>]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>]>([
     ['a put', (db) => db.put('a', 1)],
     ['a put with a short timeout', (db) => db.put('a', 1, { timeout: 800 })],
     ['a transaction', (db) => db.transaction((tx) => tx.put('a', 1))],

@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { table } from '../../../src/client/tables/index.js'
 import type { Holdfast, WatchOptions } from '../../../src/client/types.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
 import { keyAt, ManyWatches } from './many-watches.js'
 
 const splitAt = ['h', 'p'].map(rawKey)
@@ -23,7 +22,7 @@ describe.each([
     'three ranges': { start: 'b', end: 'y' },
   }
 
-  sweep(it).each<[string, (db: Holdfast) => Promise<unknown>, string[]]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>, string[]]>([
     ['put', (db) => db.put('k', 2), ['k=2']],
     ['two puts', (db) => Promise.all([db.put('k', 2), db.put('k', 3)]), ['k=2', 'k=3']],
     ['delete', (db) => db.delete('k'), ['k=']],
@@ -96,7 +95,7 @@ describe('many watches that open at once', () => {
     many.core.close()
   })
 
-  sweep(it).each(['now', 'snapshot', 'cursor'])("leave room for the client's other calls, from %s", async (kind) => {
+  it.each(['now', 'snapshot', 'cursor'])("leave room for the client's other calls, from %s", async (kind) => {
     const many = await ManyWatches.start({
       nodes: 1,
       limits: { clientRequestsInFlightMax: 64, clientRequestsWaitingMax: 64 },

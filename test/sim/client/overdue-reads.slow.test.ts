@@ -3,7 +3,6 @@ import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Entry, Holdfast, Reader } from '../../../src/client/index.js'
 import { LogClock } from '../../../src/common/base/hlc.js'
 import { Expirer } from '../../../src/store/replicas/requests/ttl/expirer.js'
-import { sweep } from '../../support/sweep.js'
 import { type Fixture, onThreeRanges } from './three-ranges.js'
 
 const KEYS = ['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'a7', 'q1', 'q2']
@@ -63,7 +62,7 @@ describe.each<[string, (db: Holdfast, read: Read) => Promise<unknown>]>([
   ['a snapshot', (db, read) => db.snapshot(SPAN, read)],
   ['a transaction', (db, read) => db.transaction(read)],
 ])('%s sees no overdue key', (_, through) => {
-  sweep(it).each<[string, Read, unknown]>([
+  it.each<[string, Read, unknown]>([
     ['get', (reader) => Promise.all(KEYS.map((key) => reader.get(key))).then(present), LIVE],
     ['getMany', (reader) => reader.getMany(KEYS).then(present), LIVE],
     ['scan', (reader) => keysOf(reader.scan(SPAN)), LIVE],
@@ -142,7 +141,7 @@ describe('a key that is renewed while a read is paused beyond its old deadline',
 describe('a key that is renewed while a replica is cut off stays in the stale reads of that replica', () => {
   const STALE = { consistency: 'stale', maxStaleness: '1m' } as const
 
-  sweep(it).each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
     ['get', (db) => db.get('a7', STALE), 1],
     ['scan', (db) => keysOf(db.scan({ ...SPAN, ...STALE })), KEYS],
     ['count', (db) => db.count({ ...SPAN, ...STALE }), KEYS.length],
@@ -206,7 +205,7 @@ describe.each<[string, (db: Holdfast) => Promise<unknown>]>([
 ])('a key that is left out of %s stays absent under a leader whose clock is behind', (_, hide) => {
   const OTHERS = KEYS.filter((key) => key !== 'a7')
 
-  sweep(it).each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
     ['get', (db) => db.get('a7'), undefined],
     ['scan', (db) => keysOf(db.scan(SPAN)), OTHERS],
     ['expire', (db) => db.expire('a7', '1h').then(({ updated }) => updated), false],

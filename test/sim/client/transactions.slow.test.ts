@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { ConditionFailedError, type Holdfast, outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { versionAt } from '../../../src/common/base/version.js'
-import { sweep } from '../../support/sweep.js'
 import { isFullVolume } from '../../support/volume.js'
 import { type Fixture, failure, onThreeRanges, putAll, show } from './three-ranges.js'
 
@@ -255,7 +254,7 @@ describe('a transaction', () => {
     }),
   )
 
-  sweep(it).each<[string, number, (db: Holdfast) => Promise<unknown>]>([
+  it.each<[string, number, (db: Holdfast) => Promise<unknown>]>([
     ['an update of a key that it read', 2, (db) => db.put('q', 0)],
     ['an insert into its scan', 2, (db) => db.put('j', 0)],
     ['a delete in its scan', 2, (db) => db.delete('i')],
@@ -364,7 +363,7 @@ describe('a transaction', () => {
     ),
   )
 
-  sweep(it).each([
+  it.each([
     ['fifty clients on one key', ['a'], false],
     ['fifty callers of one client on keys in two ranges', ['a', 'q'], true],
   ])('needs at most five attempts on average with %s', (_, keys, isShared) =>

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Holdfast } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { simulate } from '../../../src/testing/simulate.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 
 const users = table<{ id: number; email: string }>()('users', {
   key: ['id'],
@@ -36,7 +36,7 @@ async function byEmail(db: Holdfast): Promise<string> {
 }
 
 describe('a unique index is checked against the final state of a transaction', () => {
-  sweep(it).each([
+  expensive(it).each([
     ['a swap', '1b 2a', '2a 1b 3c'],
     ['a rotation', '1b 2c 3a', '3a 1b 2c'],
     ['a shift', '1b 2c 3d', '1b 2c 3d'],

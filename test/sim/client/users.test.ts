@@ -7,7 +7,7 @@ import { CallerAuthenticator } from '../../../src/common/security/callers.js'
 import { TOKEN_LIFETIME_MS } from '../../../src/common/security/tokens.js'
 import { UserStore } from '../../../src/common/security/users.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 
 const CALL = { timeout: 60_000 }
 const ANN = { user: 'ann', authorization: null }
@@ -45,7 +45,7 @@ function policyNumberOf(identity: Identity): number | null {
 }
 
 describe('users and roles', () => {
-  sweep(it).each([1, 2, 3])(
+  expensive(it).each([1, 2, 3])(
     'no node or host uses old permissions once a change has returned (seed %i)',
     async (seed) => {
       const { cluster, node, change } = await startCluster(seed)

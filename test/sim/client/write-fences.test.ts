@@ -6,7 +6,7 @@ import { requestKeys } from '../../../src/common/protocol/operations.js'
 import type { RangeRequest, ReplySink, Request } from '../../../src/common/protocol/requests.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 import { failure } from './three-ranges.js'
 
 /** `key` and `partner` lie in different ranges. */
@@ -180,7 +180,7 @@ function expectOrder(
   })
 }
 
-sweep(describe).each(Object.entries(EARLIER))('a %s of unknown outcome', (_, earlier) => {
+expensive(describe).each(Object.entries(EARLIER))('a %s of unknown outcome', (_, earlier) => {
   it.each(Object.entries(LATER))('does not land after a later %s', (_, later) => expectOrder([earlier, later], 'write'))
 
   it.each(['get', 'commit'])('is refused once a later %s has returned', (name) =>
@@ -260,8 +260,8 @@ it('a reserving commit follows an open write that was called before its transact
   }))
 
 // These come last, because the ranges that they add make every later case slower.
-sweep(describe).each(Object.entries(EARLIER))('a %s of unknown outcome', (_, earlier) => {
-  sweep(it).each(['write', 'fence'] as const)('is settled across a split if the %s arrives first', (first) =>
+expensive(describe).each(Object.entries(EARLIER))('a %s of unknown outcome', (_, earlier) => {
+  expensive(it).each(['write', 'fence'] as const)('is settled across a split if the %s arrives first', (first) =>
     expectOrder([earlier, LATER.get!], first, async ({ key, partner }) => {
       await other.cluster.split(key)
       await other.cluster.split(partner)

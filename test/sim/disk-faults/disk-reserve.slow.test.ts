@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { sweep } from '../../support/sweep.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from '../replication/placement-fixture.js'
 import { BackupWorkload } from '../store/backups.js'
 
@@ -37,7 +36,7 @@ async function fill({ db, sleep }: PlacementFixture) {
   }
 }
 
-sweep(it).each([
+it.each([
   ['the only disk', [500_000], 'DISK_FULL'],
   ['three equal disks', [500_000, 500_000, 500_000], 'DISK_FULL'],
   ['three unequal disks', [400_000, 800_000, 1_000_000], 'DISK_FULL'],
@@ -76,22 +75,20 @@ it('a full follower that the quorum needs keeps its reserve for deletes', () =>
     await expect(db.put('again', 1)).resolves.toBeDefined()
   }))
 
-sweep(it).each([0, 11_000])(
-  'a follower that stops replicating %i ms after the deletes still frees their space',
-  (delayMs) =>
-    withPlacementFixture(
-      { ranges: 1, limits: { ...limits, historyRetentionMs: 20_000, sessionRetentionMs: 5_000 } },
-      async (fixture) => {
-        const { db, cluster, sleep } = fixture
-        await db.cluster.transferLeader({ range: 2, to: 2 })
-        for (let row = 0; row < 20; row++) await db.put(`row ${row}`, new Uint8Array(10_000))
-        for (let row = 0; row < 20; row++) await db.delete(`row ${row}`)
-        await sleep(delayMs)
-        limitDisks(fixture, [340_000])
-        await sleep(60_000)
-        expect(cluster.node(1).disk.usage.freeBytes).toBeGreaterThan(320_000)
-      },
-    ),
+it.each([0, 11_000])('a follower that stops replicating %i ms after the deletes still frees their space', (delayMs) =>
+  withPlacementFixture(
+    { ranges: 1, limits: { ...limits, historyRetentionMs: 20_000, sessionRetentionMs: 5_000 } },
+    async (fixture) => {
+      const { db, cluster, sleep } = fixture
+      await db.cluster.transferLeader({ range: 2, to: 2 })
+      for (let row = 0; row < 20; row++) await db.put(`row ${row}`, new Uint8Array(10_000))
+      for (let row = 0; row < 20; row++) await db.delete(`row ${row}`)
+      await sleep(delayMs)
+      limitDisks(fixture, [340_000])
+      await sleep(60_000)
+      expect(cluster.node(1).disk.usage.freeBytes).toBeGreaterThan(320_000)
+    },
+  ),
 )
 
 it('a node does not accept two snapshots at once if only one fits', () =>
@@ -112,7 +109,7 @@ it('a node does not accept two snapshots at once if only one fits', () =>
     },
   ))
 
-sweep(it).each([1, 3])('a cluster of %i stops without any free space, and loses nothing', (nodes) =>
+it.each([1, 3])('a cluster of %i stops without any free space, and loses nothing', (nodes) =>
   withPlacementFixture({ ranges: 1, nodes }, async ({ db, cluster }) => {
     await Promise.all([db.put('kept', 1), db.put('deleted', 1)])
     for (const { disk } of cluster.nodes) disk.isFull = true
@@ -174,7 +171,7 @@ describe('a snapshot of a range of 400 kB', () => {
     return result
   }
 
-  sweep(it).each<[string, Scenario, number]>([
+  it.each<[string, Scenario, number]>([
     ['is rejected by a node that is not full yet', { freeBytes: 250_000 }, RESERVE_BYTES],
     ['is aborted if its size was understated', { freeBytes: 250_000, estimate: 0 }, RESERVE_BYTES / 2],
     ['is aborted if it is incremental', { freeBytes: 250_000, rowsBefore: 1 }, RESERVE_BYTES / 2],
@@ -186,7 +183,7 @@ describe('a snapshot of a range of 400 kB', () => {
     expect(isInstalled).toBe(false)
   })
 
-  sweep(it).each<[string, Scenario]>([
+  it.each<[string, Scenario]>([
     ['its size was overstated', { freeBytes: 580_000, estimate: 590_000 }],
     ['the node becomes full between two renewals', { freeBytes: 545_000, snapshotMsMax: 3_000 }],
     ['only its increment fits', { freeBytes: 190_000, rowsBefore: 37 }],

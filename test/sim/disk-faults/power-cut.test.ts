@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 
 const RANGES = 20
 const keys = Array.from({ length: RANGES }, (_, at) => `k${String(at).padStart(2, '0')}`)
@@ -9,7 +9,7 @@ const keys = Array.from({ length: RANGES }, (_, at) => `k${String(at).padStart(2
 const RECOVERY_MS_MAX = 300
 
 describe('after a power cut', () => {
-  sweep(it).each([
+  expensive(it).each([
     { who: 'all three nodes', count: 3 },
     { who: 'two of three nodes', count: 2 },
   ])(

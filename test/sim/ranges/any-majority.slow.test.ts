@@ -2,7 +2,6 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { SETTINGS_SPAN } from '../../../src/store/kv/meta.js'
 import { Allocator } from '../../../src/store/replicas/background/allocator/allocator.js'
-import { sweep } from '../../support/sweep.js'
 import { PlacementFixture } from '../replication/placement-fixture.js'
 import { dropReports, LONG_MS, MergeFixture, overwrite, SHORT_LOGS, split } from './merge-fixture.js'
 
@@ -60,7 +59,7 @@ const HISTORIES: Record<string, (fixture: MergeFixture) => Promise<void>> = {
 describe.each(['its first disk', 'a replaced disk'])('a node with %s returns as another one fails', (disk) => {
   const cases = [1, 2].flatMap((seed) => Object.keys(HISTORIES).map((history) => [history, seed] as const))
 
-  sweep(it).each(cases)('every range takes writes after %s (seed %i)', async (history, seed) => {
+  it.each(cases)('every range takes writes after %s (seed %i)', async (history, seed) => {
     const fixture = await MergeFixture.start({ seed, limits: SHORT_LOGS })
     const { cluster, db } = fixture
     for (const key of 'clr') await split(fixture, key)

@@ -2,7 +2,6 @@ import { afterEach, expect, it, vi } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { ReplicaLifecycle } from '../../../src/store/replicas/node/state/lifecycle.js'
 import { ObservedWal } from '../../../src/testing/simulator/observed-wal.js'
-import { sweep } from '../../support/sweep.js'
 import { MergeFixture } from './merge-fixture.js'
 
 const ROUNDS = 6
@@ -12,7 +11,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-sweep(it).each([
+it.each([
   ['no node restarts', 0],
   ['a node misses every other round', 2],
 ])('nodes keep nothing about the former ranges of a queue if %s', async (_, crashEvery) => {

@@ -4,7 +4,6 @@ import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { PeerDispatcher } from '../../../src/store/replicas/loop/peer-dispatcher.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
-import { sweep } from '../../support/sweep.js'
 import { dropReports, LONG_MS, MergeFixture, SHORT_LOGS } from './merge-fixture.js'
 
 afterEach(() => {
@@ -37,7 +36,7 @@ const INDEXED = {
 
 describe('a merged range splits, and the only node that has applied the split stays down', () => {
   // The absorbed range starts at 'r', and node 3 still has its replica.
-  sweep(it).each<{ indexed: keyof typeof INDEXED; at: string; earlier?: string }>([
+  it.each<{ indexed: keyof typeof INDEXED; at: string; earlier?: string }>([
     { indexed: 'neither half', at: 'r' },
     { indexed: 'both halves', at: 's' },
     { indexed: 'only the child', at: 's' },
@@ -123,7 +122,7 @@ describe('a leader proposes a split, and is deposed without noticing', () => {
 })
 
 describe('a range merges, splits and is emptied while a node is down, and the index still lists an absorbed range', () => {
-  sweep(it).each([
+  it.each([
     { hidden: 'its only child', boundaries: ['t'] },
     { hidden: 'the first of its two children', boundaries: ['t', 'r'] },
   ])('that node can vote for $hidden, which the outdated row hides', async ({ boundaries }) => {

@@ -4,7 +4,6 @@ import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.j
 import type { ChangeBatch, Holdfast } from '../../../src/client/index.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
 import {
   dropReports,
   expectQueueToCollapse,
@@ -31,7 +30,7 @@ async function interruptMerge(type: 'mergeOffer' | 'retireRequest' | 'retireAnsw
 }
 
 describe('which ranges merge', () => {
-  sweep(it).each([false, true])(
+  it.each([false, true])(
     'a drained queue is back to three ranges (transactional consumer: %s)',
     async (isTransactional) => {
       await expectQueueToCollapse({ splits: 8, isTransactional, withinMs: LONG_MS })
@@ -195,7 +194,7 @@ describe('a merge whose messages are delayed', () => {
 describe('a client whose routes predate a merge', () => {
   const put = (keys: string) => [...keys].map((key) => ({ put: key, value: 1 }))
 
-  sweep(it).each<[string, string, (db: Holdfast) => Promise<unknown>]>([
+  it.each<[string, string, (db: Holdfast) => Promise<unknown>]>([
     ['a batch with two participants in the merged range', '!lr', (db) => db.batch(put('!lr'))],
     ['a batch with its home and a participant there', 'lr', (db) => db.batch(put('lr'))],
     ['a batch with its home and two participants there', 'lor', (db) => db.batch(put('lor'))],
@@ -238,7 +237,7 @@ it('a row does not return on a node that has missed its delete and the merge aft
 })
 
 describe('a node that has missed a merge and the split after it', () => {
-  sweep(it).each([
+  it.each([
     ['its log', 512 * 1024],
     ['a snapshot', 0],
   ])('catches up from %s, and lets the new range survive the loss of another node', async (_, retained) => {
@@ -264,7 +263,7 @@ describe('a node that has missed a merge and the split after it', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  sweep(it).each([
+  it.each([
     { when: 'it starts at the former boundary', at: 'r' },
     { when: 'it starts inside the absorbed range', at: 's' },
     { when: 'its parent was split off after the merge too', earlier: 'r', at: 't' },

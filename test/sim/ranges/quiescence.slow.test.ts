@@ -4,7 +4,6 @@ import { META_RANGE } from '../../../src/common/base/ids.js'
 import { Raft } from '../../../src/store/raft/raft.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { sweep } from '../../support/sweep.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 
@@ -56,7 +55,7 @@ describe('quiescent ranges', () => {
     expect([activeCount(1, 2, 3), terms(), cluster.violations]).toEqual([0, before.terms, []])
   })
 
-  sweep(it).each([
+  it.each([
     { fault: 'kill', heal: 'restart', withinMs: 100 },
     { fault: 'pause', heal: 'resume', withinMs: 600 },
   ] as const)(
@@ -81,7 +80,7 @@ describe('quiescent ranges', () => {
     },
   )
 
-  sweep(it).each(['candidate', 'leader'])(
+  it.each(['candidate', 'leader'])(
     'need six messages to fail over and quiesce again, even if a %s waits 150 ms for replies',
     async (waiting) => {
       const { cluster, rafts, activeCount } = await startQuiescentCluster({ unquiescingMax: 500 })
@@ -103,7 +102,7 @@ describe('quiescent ranges', () => {
     },
   )
 
-  sweep(it).each([
+  it.each([
     { when: 'the write that unquiesced them', isPartitioned: false },
     { when: 'writes that did not reach one follower', isPartitioned: true },
   ])('fail over in one term if their leader is killed after $when', async ({ isPartitioned }) => {
@@ -141,7 +140,7 @@ describe('quiescent ranges', () => {
     expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(rafts(2).length)
   })
 
-  sweep(it).each([60, 150])('fail over in one term even if a survivor runs only every %i ms', async (everyMs) => {
+  it.each([60, 150])('fail over in one term even if a survivor runs only every %i ms', async (everyMs) => {
     const { cluster, rafts, terms } = await startQuiescentCluster()
     const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
     cluster.kill(1)
@@ -185,7 +184,7 @@ it('busy ranges elect leaders in one term as soon as the leases of a killed node
   expect([terms(), cluster.violations]).toEqual([expected, []])
 })
 
-sweep(it).each([
+it.each([
   { fault: 'kill', withinMs: 1_500 },
   { fault: 'pause', withinMs: 2_000 },
 ] as const)(
@@ -233,7 +232,7 @@ describe('a saturated node', () => {
   }
 
   const names = Object.keys(loads) as (keyof typeof loads)[]
-  sweep(it).each(names.flatMap((load) => [190, 130, 400].map((everyMs) => [load, everyMs] as const)))(
+  it.each(names.flatMap((load) => [190, 130, 400].map((everyMs) => [load, everyMs] as const)))(
     'keeps its leaderships under %s if it runs every %i ms',
     async (load, everyMs) => {
       expect((await saturate(load, everyMs)).elections).toBe(0)

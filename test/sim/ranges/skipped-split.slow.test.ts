@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { sweep } from '../../support/sweep.js'
-import { isFullVolume } from '../../support/volume.js'
+import { sampleSeeds } from '../../support/cases.js'
 import { expectValues, fill, replicasOf } from '../helpers.js'
 
 const DATA = 2
@@ -60,7 +59,7 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  sweep(it).each([[['m']], [['t', 'm']], [['m', 't']]])(
+  it.each([[['m']], [['t', 'm']], [['m', 't']]])(
     'restores the quorum of the children (split at %j) if another node has lost its disk meanwhile',
     async (splitKeys) => {
       const cluster = await startCluster(`stranded ${splitKeys}`)
@@ -77,7 +76,7 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     },
   )
 
-  it.each(isFullVolume ? [1, 2, 3, 4] : [1])(
+  it.each(sampleSeeds([1, 2, 3, 4]))(
     'restores that quorum despite repeated crashes, and votes only once per term (seed %i)',
     async (seed) => {
       const cluster = await startCluster(`crashes ${seed}`)

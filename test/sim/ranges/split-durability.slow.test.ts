@@ -3,12 +3,11 @@ import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimNode } from '../../../src/testing/simulator/node.js'
 import { Client, split } from '../../store/replicas/requests.js'
-import { sweep } from '../../support/sweep.js'
 import { expectValues, fill } from '../helpers.js'
 
 const DATA = 2 as RangeId
 
-sweep(it).each(Array.from({ length: 20 }, (_, at) => at + 1))(
+it.each(Array.from({ length: 20 }, (_, at) => at + 1))(
   'a child range created while a snapshot of its parent arrives survives a power cut (seed %i)',
   async (seed) => {
     const cluster = new SimCluster({
@@ -50,7 +49,7 @@ sweep(it).each(Array.from({ length: 20 }, (_, at) => at + 1))(
   },
 )
 
-sweep(it).each(['its state', 'its disk'])(
+it.each(['its state', 'its disk'])(
   'a new child range recovers when one node loses its state and another loses %s',
   async (lost) => {
     const cluster = new SimCluster({ syncMsMax: 2, seed: `lost ${lost}`, limits: { stateSyncEveryBytes: 1 << 20 } })

@@ -15,7 +15,6 @@ import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { errorOf, List, upTo } from '../../app/runtime/entities/fixtures.js'
-import { sweep } from '../../support/sweep.js'
 import { BackupWorkload } from '../store/backups.js'
 import { checkRestores, startRestoredCluster } from '../store/restore.js'
 import { numberedKeys, startCluster } from './backup-fixture.js'
@@ -23,7 +22,7 @@ import { numberedKeys, startCluster } from './backup-fixture.js'
 const SHARDS = 4
 
 describe('a backup', () => {
-  sweep(it).each([300, 3_000])(
+  it.each([300, 3_000])(
     'after the first reads only what has changed among %i rows, even across a split',
     async (count) => {
       const { cluster, db, backups, put, snapshot, check } = await startCluster()

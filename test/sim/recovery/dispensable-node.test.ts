@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { sweep } from '../../support/sweep.js'
+import { expensive } from '../../support/cases.js'
 
 // `holdfast node rejoin` discards a stopped node's data only if `hasMajorities` is true without that node.
 
@@ -19,7 +19,12 @@ async function rejoin(cluster: SimCluster, ids: number[], waitMs: number): Promi
   await cluster.runFor(waitMs)
 }
 
-sweep(it).each<{ who: string; nodes?: number; before?(cluster: SimCluster): Promise<void>; isDispensable: boolean }>([
+expensive(it).each<{
+  who: string
+  nodes?: number
+  before?(cluster: SimCluster): Promise<void>
+  isDispensable: boolean
+}>([
   { who: 'a node of a healthy cluster', isDispensable: true },
   { who: 'the second node of three to stop', before: (cluster) => lose(cluster, [3]), isDispensable: false },
   { who: 'one of two survivors', nodes: 5, before: (cluster) => lose(cluster, [3, 4, 5]), isDispensable: false },

@@ -4,7 +4,6 @@ import { type Descriptor, voterNodes } from '../../../src/common/base/descriptor
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
 import { findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { descriptorsOf } from '../../../src/testing/simulator/health.js'
-import { sweep } from '../../support/sweep.js'
 import { MergeFixture, MergeNetwork } from '../ranges/merge-fixture.js'
 
 const KEYS = [...'abcdefghij']
@@ -29,7 +28,7 @@ function chooseVictims(fixture: MergeFixture, loss: Loss) {
   throw new Error('no two neighbours are placed as the test needs')
 }
 
-sweep(it).each<Loss>(['left', 'right', 'both'])(
+it.each<Loss>(['left', 'right', 'both'])(
   'every key has one owner after a recovery in the middle of a merge, if the majority of %s is lost',
   async (loss) => {
     const network = new MergeNetwork(() => true)

@@ -4,8 +4,7 @@ import { encodeKey } from '../../../src/client/data/keys.js'
 import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
-import { sweep } from '../../support/sweep.js'
-import { isFullVolume } from '../../support/volume.js'
+import { sampleSeeds } from '../../support/cases.js'
 import { expectValues, fill } from '../helpers.js'
 import { Disaster } from './disaster.js'
 
@@ -31,7 +30,7 @@ async function startCluster(seed: string, splitAt: readonly string[] = []) {
 }
 
 describe('a recovery from a lost majority', () => {
-  it.each(isFullVolume ? [1, 2, 3] : [2])('keeps its guarantees in a random disaster (seed %i)', (seed) =>
+  it.each(sampleSeeds([2, 1, 3]))('keeps its guarantees in a random disaster (seed %i)', (seed) =>
     new Disaster(seed).run(),
   )
 
@@ -142,7 +141,7 @@ describe('a recovery from a lost majority', () => {
     await expectValues(cluster, written)
   })
 
-  sweep(it).each([false, true])(
+  it.each([false, true])(
     'keeps a replication factor that was raised from one to three (settings lost too: %s)',
     async (areSettingsLost) => {
       const cluster = new SimCluster({ seed: 'grown', replicas: 1 })

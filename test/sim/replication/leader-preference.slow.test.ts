@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { placementText } from '../../../cli/output/placement-tables.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
-import { sweep } from '../../support/sweep.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
 
 const RANGES = 6
@@ -90,7 +89,7 @@ describe('a leader preference', () => {
     ],
   ]
 
-  sweep(it).each(outages)('falls back to its next entry while the first node is %s', (_, begin, end) =>
+  it.each(outages)('falls back to its next entry while the first node is %s', (_, begin, end) =>
     withPlacementFixture(options, async (fixture) => {
       await prefer(fixture, ['region=eu,zone=a', 'region=eu'])
       expect(ledBy(fixture, 1)).toBe(RANGES + 1)
@@ -168,7 +167,7 @@ describe('a leader preference', () => {
       expect(fixture.cluster.leaderOf(2)).toBe(3)
     }))
 
-  sweep(it).each([
+  it.each([
     [['region=asia'], /region=asia matches no node.* are: region=eu,zone=a,host=node1; /],
     [['region=eu', 'region=us,zone=a'], /region=us,zone=a matches no node/],
     [['eu'], /"eu".*such as region=eu/],

@@ -4,7 +4,6 @@ import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { readinessOf } from '../../../src/server/monitoring/readiness.js'
 import { rangeOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/testing/simulator/storage-ids.js'
-import { sweep } from '../../support/sweep.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
 
 const replicaCounts = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)
@@ -27,7 +26,7 @@ it('a cluster is balanced again within two seconds of a split', () =>
     }
   }))
 
-sweep(it).each([false, true])(
+it.each([false, true])(
   'the last intact replica is not removed in favour of a voter that has lost its state (during the joint change: %s)',
   (isDuringJoint) =>
     withPlacementFixture(
@@ -136,7 +135,7 @@ describe('decommission', () => {
       expect((await untilBalanced()).nodes[0]!.replicas).toBeGreaterThan(7)
     }))
 
-  sweep(it).each([1, 3])('of all %i original nodes does not disturb a writer, a watcher or an idle client', (nodes) =>
+  it.each([1, 3])('of all %i original nodes does not disturb a writer, a watcher or an idle client', (nodes) =>
     withPlacementFixture({ ranges: 3, nodes }, async ({ db, cluster, join, untilDecommissioned, sleep }) => {
       const [idle, writer, watcher] = [cluster.client(), cluster.client(), cluster.client()]
       await idle.get('k11')

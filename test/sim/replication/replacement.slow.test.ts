@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { Client, split } from '../../store/replicas/requests.js'
-import { sweep } from '../../support/sweep.js'
 import { expectValues, fill, replicasOf } from '../helpers.js'
 
 const DATA = 2
@@ -74,7 +73,7 @@ describe('a node that was down for too long', () => {
   })
 
   // See issue 18055 of etcd.
-  sweep(it).each(['crashed', 'cut off'])(
+  it.each(['crashed', 'cut off'])(
     'ends with the data of two consecutive snapshots if it is %s between them',
     async (how) => {
       const cluster = await startCluster({ seed: `twice ${how}`, limits: { logRetainedForFollowersBytes: 40_000 } })
@@ -119,7 +118,7 @@ describe('a node that was down for too long', () => {
 })
 
 describe('replica replacement', () => {
-  sweep(it).each([1, 2, 3, 4, 5, 6])(
+  it.each([1, 2, 3, 4, 5, 6])(
     'completes without data loss while random nodes crash repeatedly (seed %i)',
     async (seed) => {
       const cluster = await startCluster({
@@ -155,7 +154,7 @@ describe('replica replacement', () => {
     },
   )
 
-  sweep(it).each([1, 2, 3])(
+  it.each([1, 2, 3])(
     'is finished by the next leader if the leader crashes at every membership change (seed %i)',
     async (seed) => {
       const cluster = await startCluster({ seed: `leader ${seed}` })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Holdfast } from '../../../src/client/index.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { isFullVolume } from '../../support/volume.js'
+import { sampleSeeds } from '../../support/cases.js'
 
 const CALLERS = 4
 const KEYS = 200
@@ -72,7 +72,7 @@ async function restart(cluster: SimCluster, id: number): Promise<void> {
 }
 
 describe('a rolling restart under load', () => {
-  it.each(isFullVolume ? [1, 2, 3] : [1])('neither fails nor delays any call (seed %i)', async (seed) => {
+  it.each(sampleSeeds([1, 2, 3]))('neither fails nor delays any call (seed %i)', async (seed) => {
     const cluster = new SimCluster({ seed, splitAt: [rawKey(keyAt(50)), rawKey(keyAt(100)), rawKey(keyAt(150))] })
     await cluster.start()
     const db = cluster.client()

@@ -4,7 +4,6 @@ import type { LimitValues } from '../../../src/common/base/limits.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/store/storage/state/keys.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { Client, get, k, origin, put, v } from '../../store/replicas/requests.js'
-import { sweep } from '../../support/sweep.js'
 import { expectValues, fill } from '../helpers.js'
 
 const DATA = 2 as RangeId
@@ -70,7 +69,7 @@ describe('a replica that was down for some time', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  sweep(it).each([-5, -1])('misses nothing if change log record %i has vanished on the sender', async (lost) => {
+  it.each([-5, -1])('misses nothing if change log record %i has vanished on the sender', async (lost) => {
     const cluster = await startCluster('vanished', { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1 })
     await fill(cluster, 'a', 10, 500)
     const [lagging] = followersOf(cluster)
@@ -97,7 +96,7 @@ describe('a replica that was down for some time', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  sweep(it).each([-5, -1])('repairs a replica that restarts without change log record %i', async (lost) => {
+  it.each([-5, -1])('repairs a replica that restarts without change log record %i', async (lost) => {
     const cluster = await startCluster('vanished', { stateSyncEveryBytes: 1 })
     await fill(cluster, 'a', 10, 500)
     await cluster.runFor(1_000)
@@ -229,11 +228,11 @@ describe('a snapshot of 100 kB, with re-replication throttled to 10 kB/s', () =>
     return wasInstalled
   }
 
-  sweep(it).each(['sender', 'receiver'] as const)('is throttled while the %s has client load', async (readsAt) => {
+  it.each(['sender', 'receiver'] as const)('is throttled while the %s has client load', async (readsAt) => {
     expect(await isInstalledQuickly({ readsAt })).toBe(false)
   })
 
-  sweep(it).each<[string, Scenario]>([
+  it.each<[string, Scenario]>([
     ['it is incremental', { readsAt: 'sender', isIncremental: true }],
     ['the range can commit nothing without it', { readsAt: 'sender', isNeededForQuorum: true }],
   ])('is not throttled if %s', async (_, scenario) => {

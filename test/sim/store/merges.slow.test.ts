@@ -4,13 +4,12 @@ import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { sweep } from '../../support/sweep.js'
 import { MergeFixture, RETENTION_MS } from '../ranges/merge-fixture.js'
 import { MergeWorkload } from './merges.js'
 import { simulateSeed } from './simulation.js'
 
 describe('the final check of the merge workload', () => {
-  sweep(it).each([
+  it.each([
     { where: 'before', rows: ['15'], splits: ['qa03', 'r'] },
     { where: 'after', rows: ['s'], splits: ['qa00', 'qb03'] },
     { where: 'on both sides of', rows: ['15', 's'], splits: ['qa03', 'qb03'] },

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest'
-import { sweep } from '../../support/sweep.js'
 import { Counter, idleTraffic, startHosts, upTo } from './fleets.js'
 
 /** Starts hosts that own shards, and whose links have become idle. */
@@ -21,7 +20,7 @@ it('idle hosts ping two others on every tick, and the rest every ten seconds', a
   expect((await idleTraffic(cluster)).byType.hostFrame).toBeCloseTo(2 * pings, 0)
 })
 
-sweep(it).each([
+it.each([
   { failed: 1, withinMs: 1_000 },
   { failed: 9, withinMs: 1_400 },
 ])(

@@ -2,7 +2,6 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { Neighbours } from '../../../src/store/replicas/node/quiescence/neighbours.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { sweep } from '../../support/sweep.js'
 import { idleTraffic, startNodes, upTo } from './fleets.js'
 
 const NODES = 12
@@ -71,30 +70,27 @@ it('nodes that send heartbeats to all peers get heartbeats from all of them', as
   expect(new Set([...links].map((link) => link.split('>').reverse().join('>')))).toEqual(links)
 })
 
-sweep(it).each(['switchOff', 'kill'] as const)(
-  'ranges fail over after a %s as fast as in a full mesh',
-  async (fault) => {
-    const slowestFailoverMs = async () => {
-      const { cluster } = await startNodes(NODES, 1)
-      let slowestMs = 0
-      for (const range of [META_RANGE, ...RANGES.slice(-2)]) {
-        const leader = cluster.leaderOf(range)!
-        // Between two membership probes, all ranges are quiescent.
-        await cluster.runFor(12_550 - (cluster.nowMs % 5_000))
-        const startMs = cluster.nowMs
-        cluster[fault](leader)
-        expect(await cluster.runWhile(() => RANGES.some((each) => cluster.leaderOf(each) === null), 2_000)).toBe(true)
-        slowestMs = Math.max(slowestMs, cluster.nowMs - startMs)
-        await cluster.runFor(5_000 - (cluster.nowMs % 5_000))
-        cluster.restart(leader)
-      }
-      return slowestMs
+it.each(['switchOff', 'kill'] as const)('ranges fail over after a %s as fast as in a full mesh', async (fault) => {
+  const slowestFailoverMs = async () => {
+    const { cluster } = await startNodes(NODES, 1)
+    let slowestMs = 0
+    for (const range of [META_RANGE, ...RANGES.slice(-2)]) {
+      const leader = cluster.leaderOf(range)!
+      // Between two membership probes, all ranges are quiescent.
+      await cluster.runFor(12_550 - (cluster.nowMs % 5_000))
+      const startMs = cluster.nowMs
+      cluster[fault](leader)
+      expect(await cluster.runWhile(() => RANGES.some((each) => cluster.leaderOf(each) === null), 2_000)).toBe(true)
+      slowestMs = Math.max(slowestMs, cluster.nowMs - startMs)
+      await cluster.runFor(5_000 - (cluster.nowMs % 5_000))
+      cluster.restart(leader)
     }
-    const sparseMs = await slowestFailoverMs()
-    forceFullMesh(Number.POSITIVE_INFINITY)
-    expect(sparseMs).toBeLessThan((await slowestFailoverMs()) + 20)
-  },
-)
+    return slowestMs
+  }
+  const sparseMs = await slowestFailoverMs()
+  forceFullMesh(Number.POSITIVE_INFINITY)
+  expect(sparseMs).toBeLessThan((await slowestFailoverMs()) + 20)
+})
 
 it('a transaction is resolved at once between nodes that share no range', async () => {
   const { cluster, db, keys } = await startNodes(NODES, 1)

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { fn } from '../../../src/app/index.js'
 import { readRunnerRows } from '../../../src/platform/deploy/status.js'
-import { sweep } from '../../support/sweep.js'
 import { SETTINGS } from '../serverless/model.js'
 import { idleTraffic, startRunners } from './fleets.js'
 
@@ -10,14 +9,14 @@ it('a runner without hosts writes one row and reads two per second', async () =>
   expect((await idleTraffic(cluster)).total.rows / 20).toBeCloseTo(3, 1)
 })
 
-sweep(it).each([11, 1])('%i of 12 runners are removed within seven seconds of a crash', async (failed) => {
+it.each([11, 1])('%i of 12 runners are removed within seven seconds of a crash', async (failed) => {
   const { cluster, machines, db } = await startRunners(12)
   for (const machine of machines.slice(0, failed)) machine.crash()
   await cluster.runFor(7_000)
   expect((await cluster.run(() => readRunnerRows(db))).size).toBe(12 - failed)
 })
 
-sweep(it).each(['crash', 'close'] as const)('an app moves on after each %s of its runner, among 14', async (fault) => {
+it.each(['crash', 'close'] as const)('an app moves on after each %s of its runner, among 14', async (fault) => {
   const platform = await startRunners(14)
   await platform.cluster.run(async () => {
     const settings = { ...SETTINGS, idleTimeoutMs: 300_000 }

@@ -13,7 +13,6 @@ import { CompactionScheduler } from '../../../src/store/storage/state/compaction
 import { recordKey } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { CompactionRequest, CompactionResult, StateDb } from '../../../src/store/storage/types.js'
-import { isFullVolume } from '../../support/volume.js'
 import { throwing } from './wal/support.js'
 
 /** A real database with `count` rows of incompressible values. */
@@ -57,7 +56,7 @@ async function filledDatabase(count: number, valueBytes: number) {
 }
 
 test('no deleted row or tombstone is left for a scan to skip, even if both were in one table', async () => {
-  const count = isFullVolume ? 200_000 : 20_000
+  const count = 200_000
   const db = await filledDatabase(count, 10)
   await db.remove((row) => row < count - 1)
   expect(await db.compact()).toBeLessThan(1_000)
@@ -83,7 +82,7 @@ test('a few scattered deletes cause no rewrite, unless it is forced', async () =
 })
 
 test('a get that has to skip many deleted rows gets them compacted, without waiting for a round', async () => {
-  const count = isFullVolume ? 200_000 : 30_000
+  const count = 200_000
   const db = await filledDatabase(count, 10)
   await db.remove((row) => row > 0 && row < count - 1)
   await db.restart()

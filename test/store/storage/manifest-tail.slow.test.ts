@@ -8,7 +8,6 @@ import { CHUNK_BYTES, ManifestTail, readManifest, Tag } from '../../../src/store
 import { repairLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 import { SMALL_LEVEL_SIZES } from '../../../src/store/storage/sizing.js'
-import { sweep } from '../../support/sweep.js'
 
 const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
 const original = join(root, 'original')
@@ -75,7 +74,7 @@ function filler(bytes: number): Uint8Array {
   return writeLogFile(Buffer.alloc(bytes - headers, Tag.logNumber))
 }
 
-sweep(test).each([CHUNK_BYTES - 2 * BLOCK_BYTES, CHUNK_BYTES, 3 * CHUNK_BYTES])(
+test.each([CHUNK_BYTES - 2 * BLOCK_BYTES, CHUNK_BYTES, 3 * CHUNK_BYTES])(
   'edits that follow an edit of %i bytes are read and repaired',
   async (bytes) => {
     const expected = await readManifest(directory)

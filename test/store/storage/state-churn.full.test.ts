@@ -2,10 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isFullVolume } from '../../support/volume.js'
 import { churn } from './churn.js'
 
-const BATCHES = isFullVolume ? 100_000 : 10_000
+const BATCHES = 100_000
 
 /** A stress test of the read barrier on real LevelDB; gc.slow.test.ts tests its rule directly. */
 test(`garbage-collecting ${BATCHES} batches under constant reads neither loses nor resurrects a key`, async () => {

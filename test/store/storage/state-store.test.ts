@@ -8,9 +8,9 @@ import type { StoredValue } from '../../../src/store/kv/types.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { expensive } from '../../support/cases.js'
 import { previous } from '../../support/change-log.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
-import { sweep } from '../../support/sweep.js'
 import { type ModelBatch, RANGE, StateModel } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
 
@@ -317,7 +317,7 @@ const syncedAheadOfWal: Step[] = [
 ]
 
 describe('the state store', () => {
-  sweep(test).each([
+  expensive(test).each([
     ['no cache', 0],
     ['a cache for one record', 32 + 60],
     ['a cache for some records', 500],

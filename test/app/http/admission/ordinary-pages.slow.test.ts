@@ -1,10 +1,9 @@
 import { describe, expect, it, vi } from 'vitest'
-import { sweep } from '../../../support/sweep.js'
 import { upTo } from '../../runtime/entities/fixtures.js'
 import { withSockets } from '../socket/fixtures.js'
 
 describe('a page that watches 260 rows', () => {
-  sweep(it).each([
+  it.each([
     ['of one entity, anonymously', () => 'a', null],
     ['of one entity', () => 'a', 'ann'],
     ['that are entities', String, 'ann'],

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { PROTOCOL, TOKEN_PREFIX, toFrames } from '../../../../src/browser/protocol.js'
 import type { MemorySocket } from '../../../support/memory-socket.js'
-import { sweep } from '../../../support/sweep.js'
 import { upTo } from '../../runtime/entities/fixtures.js'
 import { type SocketWorld, withSockets } from './fixtures.js'
 
@@ -62,7 +61,7 @@ const nested = (depth: number) => `${'['.repeat(depth)}${']'.repeat(depth)}`
 const keyAt = (world: SocketWorld, offsetMs: number) => `k@${Math.floor(world.fixture.app.nowMs() + offsetMs)}`
 
 describe('a bad client harms only itself', () => {
-  sweep(it).each<[string, Attack, string]>([
+  it.each<[string, Attack, string]>([
     ['a binary frame', (eve) => eve.socket.sendBinary(), 'binary or malformed'],
     ['a frame without a number', (eve) => eve.socket.send('{}'), 'binary or malformed'],
     ['text that is not JSON', (eve) => eve.write('{\n'), 'message is malformed'],
@@ -75,7 +74,7 @@ describe('a bad client harms only itself', () => {
     expect((await outcomeOf(attack)).closeReason).toContain(reason)
   })
 
-  sweep(it).each<[string, Attack, string]>([
+  it.each<[string, Attack, string]>([
     ['a view that is not exposed', (eve) => eve.request({ ...QUERY, name: 'secret' }), 'NOT_FOUND'],
     ['an operation that is not exposed', (eve) => eve.request({ op: 'cancel', type: 'count', id: 'a' }), 'NOT_FOUND'],
     ['an unknown operation', (eve) => eve.request({ ...QUERY, op: '__proto__' }), 'NOT_FOUND'],

@@ -5,7 +5,7 @@ import type { Tracer } from '../../../../src/app/runtime/base/tracing.js'
 import { HoldfastError } from '../../../../src/client/index.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 import { checkCommandOrder, type IssuedCommand, recordEnd } from '../../../sim/realtime/command-order.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { upTo } from '../../runtime/entities/fixtures.js'
 import { codeOf, type SocketWorld, withSockets } from './fixtures.js'
 
@@ -167,7 +167,7 @@ describe('the commands of a client', () => {
       expect(world.nowMs - startedMs).toBeLessThan(8_000)
     }))
 
-  sweep(it).each([1, 2, 3])('run at most once and in order under random faults, seed %i', (seed) => {
+  expensive(it).each([1, 2, 3])('run at most once and in order under random faults, seed %i', (seed) => {
     const random = new SeededRandom(seed)
     let sleep: SocketWorld['sleep']
     const authorize = async () => {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity, expose, RejectedError } from '../../../../src/app/index.js'
 import type { Client, ClientError } from '../../../../src/browser/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { scenario } from '../../runtime/entities/fixtures.js'
 import { SocketWorld } from './fixtures.js'
 
@@ -71,7 +70,7 @@ describe.each(['durable', 'live'])('the watch of a %s view', (kind) => {
       await world.close()
     })
 
-  sweep(it).each([
+  it.each([
     ['reject', 'NOT_SEATED'],
     ['throw', 'COMMAND_FAILED'],
     ['large', 'TOO_LARGE'],

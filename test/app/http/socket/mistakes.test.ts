@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Exposure, expose, fn } from '../../../../src/app/index.js'
 import type { Client, ClientError } from '../../../../src/browser/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { inLiveRoom, liveRoom, Probe } from '../../runtime/entities/live-fixture.js'
 import { Board, SocketWorld } from './fixtures.js'
 
@@ -35,7 +35,7 @@ const setInput: Mistake = (client, onError) => {
 describe('the error for something that is not exposed says what to change', () => {
   const exposures = [expose(Room, { views: ['score'], live: { views: ['world'] } }), expose(greet)]
 
-  sweep(it).each<[string, Mistake]>([
+  expensive(it).each<[string, Mistake]>([
     [
       '"rooms" is not exposed; check the name',
       (client, fail) => client.entity('rooms', 'a').query('score').catch(fail),

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { SocketPresence } from '../../../../src/app/http/socket/presence.js'
 import { expose, type HttpAccess } from '../../../../src/app/index.js'
 import type { Client } from '../../../../src/browser/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { scenario } from '../../runtime/entities/fixtures.js'
 import { Room } from '../../runtime/entities/presence-fixture.js'
 import { Board, SocketWorld } from './fixtures.js'
@@ -70,7 +70,7 @@ describe('a page that watches an entity', () => {
       expect(await log()).toEqual(['+player'])
     }))
 
-  sweep(it).each([
+  expensive(it).each([
     ['is closed', 3_600],
     ['stops watching', 3_600],
     ['loses its access', 5_000 + 3_600],
@@ -109,7 +109,7 @@ describe('a page that watches an entity', () => {
     },
   }
 
-  sweep(it).each(Object.keys(EVENTS))('stays present through %s', (event) =>
+  expensive(it).each(Object.keys(EVENTS))('stays present through %s', (event) =>
     withRoom(async (room) => {
       const { client } = room.open('ann')
       await room.world.sleep(3_000)
@@ -119,7 +119,7 @@ describe('a page that watches an entity', () => {
     }),
   )
 
-  sweep(it).each(['down', 'up'] as const)(
+  expensive(it).each(['down', 'up'] as const)(
     'stays present while its link takes 45 s to carry a large message %s',
     (direction) =>
       withRoom(async ({ world, open, log }) => {

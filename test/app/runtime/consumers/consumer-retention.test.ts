@@ -3,7 +3,7 @@ import { type ConsumerOptions, consumer } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastError } from '../../../../src/client/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, listEntity, scenario, upTo } from '../entities/fixtures.js'
 
 const Short = listEntity({ retention: '1s', shards: 1 })
@@ -53,7 +53,7 @@ describe("a consumer that is offline for longer than its source's retention", ()
       expect(await errorOf(list.stateAt(200))).toMatch(/^COMPACTED/)
     }))
 
-  sweep(it).each([0, 1])(
+  expensive(it).each([0, 1])(
     'reports what it missed beyond its hold as lag, having consumed %i commits before',
     (consumed) =>
       scenario({ modules: [Short], limits }, async ({ app, cluster, hosts }) => {

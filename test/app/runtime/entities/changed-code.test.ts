@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Context, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, type Fixture, scenario, take, upTo } from './fixtures.js'
 
 interface State {
@@ -70,8 +70,8 @@ describe('acknowledged state', () => {
     ['a changed initialState', game({ initialState: () => ({ score: 100 }) })],
   ]
 
-  sweep(describe).each(['close', 'crash'] as const)('after a %s', (stop) => {
-    sweep(it).each(deploys)('and its history survive %s', (_, next) =>
+  expensive(describe).each(['close', 'crash'] as const)('after a %s', (stop) => {
+    expensive(it).each(deploys)('and its history survive %s', (_, next) =>
       afterTenCoins(async ({ player, hosts }) => {
         await hosts[0]![stop]()
         await hosts[0]!.restart({ modules: [next] })
@@ -174,7 +174,7 @@ describe('a canary with a higher version that has acknowledged nothing', () => {
   const collect: Use = (player) => errorOf(player.collect())
   const wait: Use = (_, cluster) => cluster.clock.sleep('5s')
 
-  sweep(it).each<[string, object, Use]>([
+  expensive(it).each<[string, object, Use]>([
     ['its command threw', canary(fail), collect],
     ['its reducer threw', canary(() => {}, { events: { coin: fail } }), collect],
     ['it rejected a command', canary(reject), collect],

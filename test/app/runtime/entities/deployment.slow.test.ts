@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity } from '../../../../src/app/index.js'
 import { simulate } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
 
 const ids = upTo(40).map(String)
@@ -24,25 +23,23 @@ describe('a canary with a higher version', () => {
     { commands: {}, views: { items: () => [] } },
   )
 
-  sweep(it).each(['close', 'crash'] as const)(
-    'that could load nothing leaves every entity available after a %s',
-    (stop) =>
-      scenario({ hosts: 3, modules }, async ({ app, cluster }) => {
-        await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 10_000)))
-        const canary = await cluster.host({ name: 'test', modules: [Broken] })
-        await cluster.clock.sleep('3s')
-        const errors = await Promise.all(ids.map((id) => errorOf(app.entity(List, id).query('items'))))
-        expect(errors).toContainEqual(expect.stringContaining("can't be loaded"))
-        await canary[stop]()
-        await cluster.clock.sleep('9s')
-        const firedByMs = app.nowMs() - 1_000
-        for (const id of ids) {
-          expect((await app.entity(List, id).query('items'))[0]).toBeLessThan(firedByMs)
-          expect(await app.entity(List, id).add(2)).toBe(2)
-        }
-        // The final check replays the logs with the highest version that a host has.
-        await canary.restart({ modules })
-      }),
+  it.each(['close', 'crash'] as const)('that could load nothing leaves every entity available after a %s', (stop) =>
+    scenario({ hosts: 3, modules }, async ({ app, cluster }) => {
+      await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 10_000)))
+      const canary = await cluster.host({ name: 'test', modules: [Broken] })
+      await cluster.clock.sleep('3s')
+      const errors = await Promise.all(ids.map((id) => errorOf(app.entity(List, id).query('items'))))
+      expect(errors).toContainEqual(expect.stringContaining("can't be loaded"))
+      await canary[stop]()
+      await cluster.clock.sleep('9s')
+      const firedByMs = app.nowMs() - 1_000
+      for (const id of ids) {
+        expect((await app.entity(List, id).query('items'))[0]).toBeLessThan(firedByMs)
+        expect(await app.entity(List, id).add(2)).toBe(2)
+      }
+      // The final check replays the logs with the highest version that a host has.
+      await canary.restart({ modules })
+    }),
   )
 
   it('does not upgrade quiet entities by compacting their logs', () => {

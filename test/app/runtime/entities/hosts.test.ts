@@ -7,14 +7,14 @@ import { HoldfastError } from '../../../../src/common/base/errors.js'
 import type { Version } from '../../../../src/common/base/ids.js'
 import { versionMs } from '../../../../src/common/base/version.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
 const ids = upTo(24).map(String)
 const modules = [listEntity({ shards: 16 })]
 
 describe('calls run exactly once and in order', () => {
-  sweep(it).each([
+  expensive(it).each([
     ['stops', 100, (host: SimulatedHost) => void host.close()],
     ['is killed', 500, (host: SimulatedHost) => host.crash()],
     ['is paused', 1_500, (host: SimulatedHost) => host.pause()],

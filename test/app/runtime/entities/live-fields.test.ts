@@ -3,7 +3,7 @@ import { entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { scenario } from './fixtures.js'
 import { SHARD } from './live-fixture.js'
 import { join } from './presence-fixture.js'
@@ -95,7 +95,7 @@ const moved: Release = {
 }
 
 describe('a running match gets a new live field', () => {
-  sweep(it).each<[string, Release, Release['start'], object]>([
+  expensive(it).each<[string, Release, Release['start'], object]>([
     [
       'in a nested object',
       { start: () => ({ ball: { x: 0 } }), play: (world) => world.ball.x++ },
@@ -149,7 +149,7 @@ describe('a restart with the same code adds nothing', () => {
     Object.fromEntries([...'abcdefghijklmnop'].filter(() => Math.random() < 0.3).map((cell) => [cell, 1]))
   const clear = (world: World) => Object.keys(world).map((key) => delete world[key])
 
-  sweep(it).each<[string, Release['start']]>([
+  expensive(it).each<[string, Release['start']]>([
     ['if ticks have deleted fields', () => ({ gold: 1, silver: 2 })],
     ['if the durable state has grown', (seats) => Object.fromEntries(byName(seats, () => 1))],
     ['if the keys are random', randomWalls],
@@ -163,7 +163,7 @@ describe('the ticks fail, and keep the live state,', () => {
     start: (seats) => ({ runners: seats.map((_, seat) => of(seat)) }),
   })
 
-  sweep(it).each<[string, Release, string]>([
+  expensive(it).each<[string, Release, string]>([
     [
       'if a new field differs between items',
       runners((team) => ({ x: 0, team })),
@@ -205,7 +205,7 @@ describe('a higher version', () => {
   const second: Release = { version: 2, start, migrations: { 1: refuel } }
   const broken: Release = { ...second, migrations: { 1: (old) => JSON.parse(`${old.world.runners.pop()}`) } }
 
-  sweep(it).each<[string, Release[], object]>([
+  expensive(it).each<[string, Release[], object]>([
     ['migrates the objects that ticks have created, once', [second, second], { runners: [{ x: 7, fuel: 5 }] }],
     ['keeps the match without a migration', [{ version: 2, start }], { runners: [{ x: 7 }] }],
     [
@@ -235,7 +235,7 @@ describe('a higher version', () => {
     migrations: { 1: migrate as never },
   })
 
-  sweep(it).each<[string, Release, string]>([
+  expensive(it).each<[string, Release, string]>([
     ['throws', broken, 'live.migrations[1] failed'],
     ['returns nothing', migrating(() => {}), 'or null to start again'],
     ['is asynchronous', migrating(async (old) => old), 'must be synchronous'],

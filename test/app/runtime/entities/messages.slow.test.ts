@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { type App, check, consumer, entity, RejectedError } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { type SimulatedCluster, testEntity } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario, take, upTo } from './fixtures.js'
 
 const TEXT = 'x'.repeat(2_000)
@@ -82,17 +81,15 @@ describe('a full outbox', () => {
       await expectDelivered(cluster, app, 200)
     }))
 
-  sweep(it).each([0, 3_000])(
-    'does not suspend a room with a timer, whose receivers get a host after %i ms',
-    (delayMs) =>
-      scenario({ modules: [Room] }, async ({ app, cluster }) => {
-        const room = app.entity(Room, 'a').withOptions({ timeout: '1m' })
-        const hosted = cluster.clock.sleep(delayMs).then(() => cluster.host({ name: 'test', modules: [Inbox] }))
-        await room.start('tick')
-        for (const base of [0, 100]) await Promise.all(upTo(100).map((post) => room.post(base + post, TEXT)))
-        await Promise.all([hosted, room.stop('tick')])
-        await expectDelivered(cluster, app, 200)
-      }),
+  it.each([0, 3_000])('does not suspend a room with a timer, whose receivers get a host after %i ms', (delayMs) =>
+    scenario({ modules: [Room] }, async ({ app, cluster }) => {
+      const room = app.entity(Room, 'a').withOptions({ timeout: '1m' })
+      const hosted = cluster.clock.sleep(delayMs).then(() => cluster.host({ name: 'test', modules: [Inbox] }))
+      await room.start('tick')
+      for (const base of [0, 100]) await Promise.all(upTo(100).map((post) => room.post(base + post, TEXT)))
+      await Promise.all([hosted, room.stop('tick')])
+      await expectDelivered(cluster, app, 200)
+    }),
   )
 
   it('stops the calls and timers that send, but not other calls, and survives a restart and trimming', () =>
@@ -116,7 +113,7 @@ describe('a full outbox', () => {
       await expectDelivered(cluster, app, 2)
     }))
 
-  sweep(it).each(['a', 'b'])('does not deadlock room a when it floods room %s and is flooded back', (peer) =>
+  it.each(['a', 'b'])('does not deadlock room a when it floods room %s and is flooded back', (peer) =>
     scenario({ modules, limits }, async ({ app, cluster }) => {
       await Promise.all([app.entity(Room, 'a').bounce(peer, 3, 5), app.entity(Room, peer).bounce('a', 3, 5)])
       await cluster.clock.sleep(5_000)

@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { type App, graph, task } from '../../../../src/app/index.js'
 import { BloomFilter } from '../../../../src/app/runtime/owner/bloom-filter.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, listEntity, scenario, suspend, take, upTo } from './fixtures.js'
 
 const List = listEntity({ shards: 1 })
@@ -44,7 +43,7 @@ describe('a new id', () => {
 describe('an id that has rows is loaded', () => {
   const limits = { emptyLoadsPerIdScan: 1, idScanRows: 4, activationsMax: 2 }
 
-  sweep(it).each([0, 5, 15, 80])('if an earlier owner wrote them, after %i loads of new ids', (newIds) =>
+  it.each([0, 5, 15, 80])('if an earlier owner wrote them, after %i loads of new ids', (newIds) =>
     scenario({ modules, limits }, async ({ app, cluster, hosts }) => {
       await addToEach(app, 'old-', 20)
       await hosts[0]!.close()

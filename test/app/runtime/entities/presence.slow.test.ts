@@ -6,7 +6,6 @@ import { readFailures } from '../../../../src/app/runtime/storage/inspect/failur
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, type Fixture, scenario, upTo } from './fixtures.js'
 import { join, Room, roomEntity, storedRoom } from './presence-fixture.js'
 
@@ -86,7 +85,7 @@ describe('a caller', () => {
       expect(await log()).toEqual(['+ann'])
     }))
 
-  sweep(it).each(['its socket breaks', 'it stops responding', 'its server is killed'])(
+  it.each(['its socket breaks', 'it stops responding', 'its server is killed'])(
     'leaves after the lease and the grace period if %s',
     (fault) =>
       inRoom({}, async ({ cluster, sleep, log }) => {
@@ -104,7 +103,7 @@ describe('a caller', () => {
       }),
   )
 
-  sweep(it).each([{}, { expireAfter: '5s' }] as const)('costs no write while it stays connected, with %o', (settings) =>
+  it.each([{}, { expireAfter: '5s' }] as const)('costs no write while it stays connected, with %o', (settings) =>
     inRoom({ modules: [roomEntity(settings)], limits: { idleMs: 1_000 } }, async ({ cluster, app, sleep }) => {
       join(app, 'ann')
       await sleep(5_000)
@@ -177,7 +176,7 @@ describe('a fault of the owner', () => {
     'a reload after a failed command': (_, { app }) => errorOf(app.entity(Room, 'a').crash()),
   }
 
-  sweep(it).each(Object.keys(FAULTS))('disconnects nobody: %s', (fault) =>
+  it.each(Object.keys(FAULTS))('disconnects nobody: %s', (fault) =>
     inRoom({ hosts: 2 }, async (fixture) => {
       join(fixture.app, 'ann')
       await fixture.sleep(1_000)
@@ -245,7 +244,7 @@ describe('a presence handler that throws', () => {
     })
   })
 
-  sweep(it).each(['its caller has left', 'the entity has moved and its caller has left'])(
+  it.each(['its caller has left', 'the entity has moved and its caller has left'])(
     'is no longer reported once %s',
     (what) =>
       inRoom({ modules: [roomEntity({ fails: () => true })] }, async (fixture) => {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { consumer } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from '../entities/fixtures.js'
 import { Book, broken, LIMITS, RETENTION_MS } from './places.js'
 import { MARKER, rowsWith } from './search.js'
@@ -96,7 +95,7 @@ describe('erasing a history', () => {
       expect(await errorOf(app.eraseHistory(List, 'a'))).toMatch(/it has dead letters/)
     }))
 
-  sweep(it).each([20, 0, 5, 10, 40, 80, 160])('completes under load if the host crashes after %d ms', (delayMs) => {
+  it.each([20, 0, 5, 10, 40, 80, 160])('completes under load if the host crashes after %d ms', (delayMs) => {
     const seen = new Set<number>()
     const reader = consumer('reader', { source: Book }, (commits) => {
       for (const { revision } of commits) seen.add(revision)

@@ -3,7 +3,6 @@ import { check, fn, limit, workflow } from '../../../../src/app/index.js'
 import { type Commit, keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
 import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
 import { simulate } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
 import { MARKER, rowsWith } from './search.js'
 
@@ -82,7 +81,7 @@ describe('deleting a run', () => {
       expect(await take(9, app.listRuns({ workflow: nap }))).toHaveLength(2)
     }))
 
-  sweep(it).each(upTo(10).map((step) => 12 * step))('completes if the host crashes after %d ms', (delayMs) =>
+  it.each(upTo(10).map((step) => 12 * step))('completes if the host crashes after %d ms', (delayMs) =>
     scenario(runs, async ({ app, cluster, hosts }) => {
       await app.invoke(parent, 1, { id: 'p' })
       const deletion = app.getRun(parent, 'p').delete()

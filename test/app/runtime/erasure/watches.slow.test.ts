@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
-import { sweep } from '../../../support/sweep.js'
 import { type Fixture, scenario, take } from '../entities/fixtures.js'
 import { Book, LIMITS, RETENTION_MS } from './places.js'
 import { MARKER, rowsWith } from './search.js'
@@ -25,7 +24,7 @@ function watchNames({ app, cluster }: Fixture): () => Promise<unknown> {
   return () => cluster.clock.sleep('3s').then(() => shown)
 }
 
-sweep(it).each<[string, ((fixture: Fixture) => Promise<unknown>)[], string[]]>([
+it.each<[string, ((fixture: Fixture) => Promise<unknown>)[], string[]]>([
   ['a purge', [remove, erase], []],
   ['a purge and a failover', [remove, erase, failOver], []],
   ['an erasure', [erase], ['a', 'b']],

@@ -1,10 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { graph, NonRetryableError, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 
-const RUNS = isFullVolume ? 1_500 : 400
+const RUNS = 1_500
 const waits = graph('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
 
 describe('terminating runs in bulk', () => {

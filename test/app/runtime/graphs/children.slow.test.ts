@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check, fn, graph, type Workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { sweep } from '../../../support/sweep.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
@@ -36,7 +35,7 @@ describe('a child run', () => {
     })
   })
 
-  sweep(it).each([
+  it.each([
     ['cancel', 'cancelled'],
     ['terminate', 'terminated'],
   ] as const)("ends after its parent's %s()", (action, status) =>
@@ -63,7 +62,7 @@ describe('a child run', () => {
     })
   })
 
-  sweep(it).each([
+  it.each([
     ['nap', /^naps\/p: it waits for nap\/\$.*never report/],
     ['naps', /^nap\/\$.*its parent naps\/p does not wait/],
   ])('is reported by check() if the rows of %s are lost', (type, problem) =>
@@ -96,7 +95,7 @@ describe('a map', () => {
       expect(await errorOf(app.invoke(naps, upTo(10_001)))).toMatch(/10001 items/)
     }))
 
-  sweep(it).each([
+  it.each([
     ['retry', 0],
     ['cancel', 1],
   ] as const)('takes each completed item into account on %s()', (action, balance) =>

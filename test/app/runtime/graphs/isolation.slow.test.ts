@@ -5,7 +5,6 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { recordBlockedJob } from '../../../../src/app/runtime/drivers/runs/blocked-jobs.js'
 import { readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, List, scenario, upTo } from '../entities/fixtures.js'
 
 /** How long the task sleeps, or that it kills its process. */
@@ -53,7 +52,7 @@ function withHosts(body: (fixture: Fixture) => Promise<void>) {
 const results = (runs: readonly Run[]) => Promise.all(runs.map((run) => run.result({ timeout: '2m' })))
 
 describe('a task that kills its process', () => {
-  sweep(it).each([1, 3])('is the only task that is stuck, with %i hosts', (count) =>
+  it.each([1, 3])('is the only task that is stuck, with %i hosts', (count) =>
     withHosts(async ({ addHost, app, startRuns, starts }) => {
       for (const _ of upTo(count)) await addHost()
       const [before, poison, after] = await Promise.all([startRuns(10, 700), startRuns(1, 'crash'), startRuns(10, 700)])
@@ -84,7 +83,7 @@ it('a task for which the watchdog kills the host on every attempt gets no neighb
   }))
 
 describe('a host whose event loop is blocked', () => {
-  sweep(it).each([1_500, 4_000, 15_000])('keeps its tasks for %i ms, whether or not it owns their runs', (ms) =>
+  it.each([1_500, 4_000, 15_000])('keeps its tasks for %i ms, whether or not it owns their runs', (ms) =>
     withHosts(async ({ addHost, cluster, startRuns, starts }) => {
       for (const host of [await addHost(), await addHost()]) {
         const runs = await startRuns(20, 2_000)
@@ -155,7 +154,7 @@ describe('a stopping host', () => {
 })
 
 describe('80 long tasks', () => {
-  sweep(it).each([
+  it.each([
     { burst: 80, limits: [100, 100, 100, 100], expected: [20, 20, 20, 20] },
     { burst: 1, limits: [100, 100, 100, 100], expected: [20, 20, 20, 20] },
     { burst: 80, limits: [100, 2, 100, 100], expected: [26, 2, 26, 26] },

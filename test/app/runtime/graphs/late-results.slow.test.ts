@@ -12,7 +12,6 @@ import {
   task,
 } from '../../../../src/app/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 
@@ -100,7 +99,7 @@ describe('a handler that is still running', () => {
   }
   const failLater = (w: GraphBuilder) => void w.after(w.sleep('1s')).run(decline)
 
-  sweep(it).each<[string, Script, string, string]>([
+  it.each<[string, Script, string, string]>([
     ['its timeout', { charge: timeout }, 'no error', 'charge'],
     ['its timeout, with attempts left', { charge: { ...timeout, maxAttempts: 5 } }, 'no error', 'charge'],
     ['its heartbeat timeout', { charge: { heartbeatTimeout: '5s', maxAttempts: 5 } }, 'no error', 'charge'],
@@ -195,7 +194,7 @@ describe('a handler that never ends', () => {
       expect(ledger).toEqual([])
     }))
 
-  sweep(it).each(['retry', 'complete', 'restart'] as const)('is given up by %s', (repair) =>
+  it.each(['retry', 'complete', 'restart'] as const)('is given up by %s', (repair) =>
     withBank(hangsOnce(), async ({ app, cluster, addWorker }) => {
       const worker = await addWorker()
       const run = await app.start('checkout')

@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { check, graph, type OutputEvent, type Run, type TaskContext, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
 
 type Handler = (ctx: TaskContext, sleep: (ms: number) => Promise<void>) => unknown
@@ -111,7 +110,7 @@ describe('run.output', () => {
       },
     ))
 
-  sweep(it).each([100, 333, 700])('has each chunk once if the owner crashes after %i ms', (delayMs) =>
+  it.each([100, 333, 700])('has each chunk once if the owner crashes after %i ms', (delayMs) =>
     withChat(counting(100, 10), async ({ start, hosts, cluster }) => {
       const events = readAll(await start())
       await cluster.clock.sleep(delayMs)
@@ -206,7 +205,7 @@ describe('a step that has written is reset', () => {
 
 describe('an owner that has been replaced without knowing it', () => {
   // Only the host that the caller prefers gets its reads.
-  sweep(it).each([0, 1])('lets no reader skip the chunks that its successor stores (host %i)', (index) =>
+  it.each([0, 1])('lets no reader skip the chunks that its successor stores (host %i)', (index) =>
     withChat(counting(400, 20), async ({ start, addHost, hosts, app, cluster }) => {
       const zombie = [hosts[0]!, await addHost()][index]!
       await cluster.clock.sleep(5_000)
@@ -311,7 +310,7 @@ describe('the cost of output', () => {
     }
   }
 
-  sweep(it).each([0, 20])('is under 7 stored bytes for a token of 5, with pauses of %i ms', (pauseMs) =>
+  it.each([0, 20])('is under 7 stored bytes for a token of 5, with pauses of %i ms', (pauseMs) =>
     withChat(tokens(pauseMs), async ({ start, cluster }) => {
       const run = await start()
       await run.result({ timeout: '1m' })
@@ -334,7 +333,7 @@ describe('the cost of output', () => {
       expect(await take(100, { [Symbol.asyncIterator]: () => stalled })).toHaveLength(19)
     }))
 
-  sweep(it).each([3, 1_000])('ends with retention, for %i rows', (rows) =>
+  it.each([3, 1_000])('ends with retention, for %i rows', (rows) =>
     withChat(
       ({ write }) => upTo(rows).forEach(write),
       async ({ start, cluster }) => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { graph, NonRetryableError, type StepError, type StepOutcome, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, suspend, take } from '../entities/fixtures.js'
 import { Account, balanceOf, onNextAdd, statusesOf } from './fixtures.js'
 
@@ -61,7 +61,7 @@ describe('a signal that times out after a step with a compensation', () => {
 })
 
 describe('a compensation', () => {
-  sweep(it).each([
+  expensive(it).each([
     ['declines', 'result', 'FAILED: declined', 'refund failed'],
     ['hangs declines', 'result', 'FAILED: declined', 'refund unknown'],
     ['works', 'result', 'exceeded its timeout', 'charge,refund completed'],
@@ -202,7 +202,7 @@ describe('a command step', () => {
       expect(await run.result()).toBe(2)
     }))
 
-  sweep(it).each([
+  expensive(it).each([
     ['trimmed', true],
     ['trimmed', false],
     ['purged', true],

@@ -9,7 +9,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, take } from '../entities/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 
@@ -65,7 +65,7 @@ async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStat
 const SHAPES = ['child', 'grandchild', 'map']
 
 describe('a run with a stuck descendant', () => {
-  sweep(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
+  expensive(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
     const { world, top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -155,7 +155,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  sweep(it).each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
+  expensive(it).each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
     const { top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -166,7 +166,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  sweep(it).each(
+  expensive(it).each(
     SHAPES.flatMap(
       (shape) =>
         [

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { consumer, graph, task } from '../../../../src/app/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { List, scenario, upTo } from '../entities/fixtures.js'
 
 async function restart(cluster: SimulatedCluster, host: SimulatedHost): Promise<void> {
@@ -32,7 +31,7 @@ describe('a consumer that is 1,600 commits behind', () => {
     return catchingUp.then(() => result)
   }
 
-  sweep(it).each([
+  it.each([
     [[1], 25],
     [[1, 3], 60],
   ])('soon returns to full batches after unrelated crashes in the calls %j', async (crashing, callsMax) => {

@@ -3,14 +3,13 @@ import { check, type DamagedIndex } from '../../../../src/app/index.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { BatchOperation } from '../../../../src/client/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { APP, Auction, openAuctions, prices, SHARDS, withSite } from './auctions.js'
 
 const BY_PRICE = 3
 const entry = (price: number, id: string) => indexKeys.entry([APP, 'auction'], BY_PRICE, price, id)
 const recorded = (id: string) => indexKeys.entriesOf({ shard: [APP, 'auction', shardNumber(id, SHARDS)], id }, BY_PRICE)
 
-sweep(it).each<[string, BatchOperation[]]>([
+it.each<[string, BatchOperation[]]>([
   ['a1: the index byPrice does not match its state', [{ delete: entry(5, 'a1') }, { delete: recorded('a1') }]],
   ['a1: the index byPrice lacks the entry', [{ delete: entry(5, 'a1') }]],
   ['a0: the index byPrice lacks the entry', [{ put: entry(0, 'a0'), value: { id: 'a0', price: 9 } }]],

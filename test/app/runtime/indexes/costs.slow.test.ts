@@ -53,7 +53,8 @@ it('a new item writes its own entry, and none of the others', async () => {
 it('a page loads no entity, and reads the same rows however many entities there are', {
   timeout: 600_000,
 }, async () => {
-  const [few, many] = isFullVolume ? [1_000, 100_000] : [100, 1_000]
+  const few = isFullVolume ? 1_000 : 100
+  const many = isFullVolume ? 100_000 : 1_000
   const cluster = simulate({ seed: 1, nodes: 1 })
   const scenario = async () => {
     const host = await cluster.host({ name: APP, entities: [auction({ indexes: { ending: INDEXES.ending } })] })

@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest'
 import { exposeList } from '../../../../src/app/index.js'
 import type { Client } from '../../../../src/browser/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { SocketWorld } from '../../http/socket/fixtures.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { APP, Auction, auction, INDEXES, openAuctions, prices, Unindexed, withSite } from './auctions.js'
@@ -74,7 +73,7 @@ const ODD_VALUES = [
   ...[new Uint8Array([0, 255]), [null], [undefined], new Map([[{}, 1]]), { $date: 1 }, JSON.parse('{"__proto__":1}')],
 ]
 
-sweep(it).each<[string, (value: unknown) => object]>([
+it.each<[string, (value: unknown) => object]>([
   ['indexed', (user) => ({ bids: [{ user }] })],
   ['included', (title) => ({ title })],
 ])('an odd %s value fails at most its own command', (_, fieldsWith) =>

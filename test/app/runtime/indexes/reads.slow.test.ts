@@ -4,7 +4,6 @@ import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
-import { sweep } from '../../../support/sweep.js'
 import {
   APP,
   Auction,
@@ -31,7 +30,7 @@ describe('reading an index', () => {
       expect(await ending.count({ prefix: [1] })).toBe(0)
     }))
 
-  sweep(it).each([
+  it.each([
     [{}, [0, 1, 2, 3, 4]],
     [{ prefix: [2] }, [2]],
     [{ start: [1], end: [4] }, [1, 2, 3]],
@@ -117,7 +116,7 @@ describe('reading an index', () => {
 describe('the entries follow', () => {
   const first = ({ app }: Site) => app.entity(Auction, 'a0')
 
-  sweep(it).each<[string, (site: Site) => Promise<unknown>, string[]]>([
+  it.each<[string, (site: Site) => Promise<unknown>, string[]]>([
     ['a command', (site) => first(site).edit({ price: 5 }), ['a1=1', 'a0=5']],
     [
       'commands of one batch that move an entry and move it back',
@@ -185,7 +184,7 @@ describe('bad input is named, and changes nothing', () => {
   const edit = ({ app }: Site, fields: object) => app.entity(Auction, 'a0').edit({ price: 9, ...fields })
   const crowd = Array.from({ length: 400 }, (_, n) => ({ user: `u${n}`, amount: n }))
 
-  sweep(it).each<[string, (site: Site) => Promise<unknown>, string, RegExp]>([
+  it.each<[string, (site: Site) => Promise<unknown>, string, RegExp]>([
     [
       'an object as a key',
       (site) => edit(site, { status: { a: 1 } }),

@@ -4,7 +4,6 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readTypeProblems } from '../../../../src/app/runtime/diagnostics/problems.js'
 import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
 import { readEntityTypes, shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
-import { sweep } from '../../../support/sweep.js'
 import {
   APP,
   Auction,
@@ -60,7 +59,7 @@ describe('a build', () => {
       expect(await app.index(Auction, 'byPrice').count({ prefix: [-1] })).toBe(30)
     }))
 
-  sweep(it).each<[string, (site: Site) => Promise<unknown>, string[]]>([
+  it.each<[string, (site: Site) => Promise<unknown>, string[]]>([
     ['a command', ({ app }) => app.entity(Auction, 'a1').edit({ price: 5 }), ['a0=0', 'a1=5']],
     ['its deletion', ({ app }) => app.deleteEntity(Auction, 'a1'), ['a0=0']],
     [
@@ -165,7 +164,7 @@ describe('across releases', () => {
       expect(await app.index(Auction, 'byPrice').status()).toMatchObject({ isCurrent: false, isRefreshing: false })
     }))
 
-  sweep(it).each<[string, (site: Site) => Promise<unknown>]>([
+  it.each<[string, (site: Site) => Promise<unknown>]>([
     ['the next release', (site) => deploy(site, auction({ version: 2, indexes: {} }))],
     ['drop()', ({ app }) => Promise.all(Object.keys(INDEXES).map((name) => app.index('auction', name).drop()))],
   ])('a removed index is kept for a rollback, until %s purges it', (_, drop) =>

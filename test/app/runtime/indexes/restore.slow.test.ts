@@ -1,10 +1,9 @@
 import { expect, it } from 'vitest'
 import type { App } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { runWithRestore } from '../workflows/restored-keys/harness.js'
 import { Auction, openAuctions, prices } from './auctions.js'
 
-sweep(it).each<[string, (app: App) => Promise<unknown>]>([
+it.each<[string, (app: App) => Promise<unknown>]>([
   ['just rebuilt', (app) => app.index(Auction, 'byPrice').rebuild()],
   ['complete', prices],
 ])('a restored cluster reads and maintains an index that was %s at the backup', async (title, prepare) => {

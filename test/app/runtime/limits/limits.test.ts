@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, limit, type Priority, task } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
@@ -70,7 +70,7 @@ describe('a limit on whole runs', () => {
   )
 })
 
-sweep(describe).each([
+expensive(describe).each([
   ['in the state', 128],
   ['in rows', 2],
 ])('waiters %s', (_, inlineWaitersMax) => {
@@ -89,7 +89,7 @@ sweep(describe).each([
       expect(calls.labels.filter((label) => label !== 'first').join(' ')).toBe('c1 a3 b3 c3 A3 B3 á3 a5')
     }))
 
-  sweep(it).each(['cancel', 'terminate'] as const)('leave the queue on %s', (end) =>
+  expensive(it).each(['cancel', 'terminate'] as const)('leave the queue on %s', (end) =>
     withApp(app(), async ({ calls, cluster, start, sleep }) => {
       const holder = await start('holder', 10_000)
       const endAtOnce = async () => (await start('waiter', 1))[end]()

@@ -3,7 +3,6 @@ import { check, fn, graph, limit, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
@@ -14,7 +13,7 @@ describe('a limit on a task', () => {
       expect([calls.peak(), calls.all.length]).toEqual([3, 30])
     }))
 
-  sweep(it).each([
+  it.each([
     ['short', 1],
     ['longer than the period', 5_000],
   ])('lets attempts that are %s start at its rate, and no faster', (_, ms) =>

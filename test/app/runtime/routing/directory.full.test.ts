@@ -7,7 +7,6 @@ import { ClientCore } from '../../../../src/client/core.js'
 import { PageScan } from '../../../../src/store/storage/state/page-scan.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
 import { MemoryStateDb } from '../../../../src/testing/simulator/world/state-db.js'
-import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, List, scenario, upTo } from '../entities/fixtures.js'
 
 afterEach(() => vi.restoreAllMocks())
@@ -39,7 +38,8 @@ async function recordsReadPerSecond(cluster: SimulatedCluster): Promise<number> 
   return records / seconds
 }
 
-const { hostCount, minutes } = isFullVolume ? { hostCount: 50, minutes: 20 } : { hostCount: 6, minutes: 2 }
+const hostCount = 50
+const minutes = 20
 
 it(`the reads of ${hostCount} idle hosts and ${2 * hostCount} callers are linear in their number, and constant for ${minutes} minutes`, {
   timeout: 1_200_000,

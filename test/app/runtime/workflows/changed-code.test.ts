@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fn, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
@@ -48,7 +48,7 @@ describe('an open run continues after a deploy that', () => {
     ],
   ]
 
-  sweep(it).each(harmless)('%s', (_, changed) =>
+  expensive(it).each(harmless)('%s', (_, changed) =>
     withHost([orderOf(original), echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf(changed)])
       expect(await run.result()).toBe('done')
@@ -116,7 +116,7 @@ describe('an open run is stuck and shows the difference, until a rollback, after
     ],
   ]
 
-  sweep(it).each(breaking)('%s', (_, changed, difference) =>
+  expensive(it).each(breaking)('%s', (_, changed, difference) =>
     withHost([orderOf(original), echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf(changed)])
       const error = await errorOf(run.result())

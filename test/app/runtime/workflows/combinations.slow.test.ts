@@ -10,7 +10,6 @@ import {
   type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { KiB, textOf, valueRows } from '../graphs/large-fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, Wallet, withHost } from './fixtures.js'
@@ -19,51 +18,48 @@ import { intentRows, transfer, transferred } from './transaction-fixtures.js'
 const ONE_SHARD = { shards: 1 }
 type Sleep = (ms: number) => Promise<void>
 
-sweep(describe).each([
+describe.each([
   ['replays eagerly', {}],
   ['caches executions', PRODUCTION],
 ])('on a host that %s, a forced restart', (_, options) => {
-  sweep(it).each(['inline steps', 'tasks'])(
-    'interrupts a loop of %s, frees its permit and resets its output',
-    (kind) => {
-      let sleep: Sleep
-      let rounds = 1_000
-      let aborted = 0
-      const limited = { limit: limit('one', { concurrency: 1 }) }
-      const body = async ({ write, signal }: TaskContext) => {
-        write(rounds)
-        await sleep(3_000)
-        if (signal.aborted) aborted++
-      }
-      const work = task('work', limited, body)
-      const busy = workflow('busy', ONE_SHARD, async (ctx) => {
-        const total = await ctx.step('plan', () => rounds)
-        for (const _ of upTo(total)) await (kind === 'tasks' ? ctx.run(work) : ctx.step('work', limited, body))
-        return total
-      })
-      return withHost(
-        [busy, work],
-        async ({ app, cluster }) => {
-          sleep = (ms) => cluster.clock.sleep(ms)
-          const run = await app.start(busy)
-          await take(2, run.output())
-          rounds = 1
-          expect(await errorOf(run.restart('plan'))).toMatch(/^INVALID_STATE.* is running.*--force/)
-          await run.restart('plan', { force: true })
-          expect([await run.result(), aborted]).toEqual([1, 1])
-          const events = await take(Number.POSITIVE_INFINITY, run.output())
-          expect(events.map((event) => ('chunk' in event ? event.chunk : event.type))).toEqual([
-            1_000,
-            1_000,
-            'reset',
-            'reset',
-            1,
-          ])
-        },
-        options,
-      )
-    },
-  )
+  it.each(['inline steps', 'tasks'])('interrupts a loop of %s, frees its permit and resets its output', (kind) => {
+    let sleep: Sleep
+    let rounds = 1_000
+    let aborted = 0
+    const limited = { limit: limit('one', { concurrency: 1 }) }
+    const body = async ({ write, signal }: TaskContext) => {
+      write(rounds)
+      await sleep(3_000)
+      if (signal.aborted) aborted++
+    }
+    const work = task('work', limited, body)
+    const busy = workflow('busy', ONE_SHARD, async (ctx) => {
+      const total = await ctx.step('plan', () => rounds)
+      for (const _ of upTo(total)) await (kind === 'tasks' ? ctx.run(work) : ctx.step('work', limited, body))
+      return total
+    })
+    return withHost(
+      [busy, work],
+      async ({ app, cluster }) => {
+        sleep = (ms) => cluster.clock.sleep(ms)
+        const run = await app.start(busy)
+        await take(2, run.output())
+        rounds = 1
+        expect(await errorOf(run.restart('plan'))).toMatch(/^INVALID_STATE.* is running.*--force/)
+        await run.restart('plan', { force: true })
+        expect([await run.result(), aborted]).toEqual([1, 1])
+        const events = await take(Number.POSITIVE_INFINITY, run.output())
+        expect(events.map((event) => ('chunk' in event ? event.chunk : event.type))).toEqual([
+          1_000,
+          1_000,
+          'reset',
+          'reset',
+          1,
+        ])
+      },
+      options,
+    )
+  })
 
   it.each(['before', 'after'])('lets a running transaction %s its step write only once', (place) => {
     let sleep: Sleep

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity, fn, graph, RetryAfter, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { PRODUCTION, withHost } from './fixtures.js'
 
 type Due = number | '-1h' | Date
@@ -18,7 +18,7 @@ const Alarm = entity(
   },
 )
 
-sweep(it).each<[string, object]>([
+expensive(it).each<[string, object]>([
   ['ctx.sleep', workflow('flow', (ctx, due: Due) => ctx.sleep('nap', due))],
   ['ctx.waitForSignal', workflow('flow', (ctx, timeout: Due) => ctx.waitForSignal('never', { timeout }))],
   ['w.sleep', graph('flow', (w, due: Due) => w.sleep(due))],
@@ -46,7 +46,7 @@ describe('result()', () => {
   const bug = () => Promise.reject(new TypeError('a bug'))
   const sleepers = workflow('flow', (ctx) => Promise.all(Array.from({ length: 1_001 }, () => ctx.sleep('nap', 1))))
 
-  sweep(it).each<[string, object, RegExp]>([
+  expensive(it).each<[string, object, RegExp]>([
     ['the function keeps throwing', workflow('flow', bug), /its function failed: TypeError: a bug/],
     ['a step keeps throwing', workflow('flow', (ctx) => ctx.step('pay', bug)), /the step pay failed: TypeError: a bug/],
     ['too many steps are open', sleepers, /its function failed: .*1,?000/],

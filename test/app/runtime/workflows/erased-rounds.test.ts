@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { graphWhen, hasStep, keysUnder, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const JOURNALS = keys.index(['test', 'loop', 0], 'journal')
@@ -63,7 +63,7 @@ async function roundAfterRestart(run: Loop): Promise<unknown> {
 }
 
 describe('if a round is erased while it is being read, the current round is used by', () => {
-  sweep(it).each([
+  expensive(it).each([
     ['journal', resultInJournal],
     ['graph', resultInGraph],
     ['restart', roundAfterRestart],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { Wallet, withHost } from './fixtures.js'
 
@@ -123,7 +123,7 @@ const mistakes: [string, Mistake, RegExp][] = [
 ]
 
 describe('a function becomes stuck, and cannot catch that, if it', () => {
-  sweep(it).each(mistakes)('%s', (_, mistake, message) =>
+  expensive(it).each(mistakes)('%s', (_, mistake, message) =>
     withHost([echo, other, Wallet], async ({ app, cluster, addHost }) => {
       const careless = workflow('careless', async (ctx, _: unknown) => {
         try {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { entity, fn, graph, type IdReuse, NonRetryableError, type Run, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { graphWhen, hasStep, Wallet, withHost } from './fixtures.js'
 
 const id = 'ann'
@@ -26,7 +25,7 @@ const ENDINGS = {
 }
 
 describe('a start with reuseId', () => {
-  sweep(it).each<[IdReuse, string[]]>([
+  it.each<[IdReuse, string[]]>([
     ['ifFailed', ['failed', 'cancelled', 'terminated']],
     ['ifEnded', ['completed', 'failed', 'cancelled', 'terminated']],
     ['never', []],
@@ -42,21 +41,19 @@ describe('a start with reuseId', () => {
     }),
   )
 
-  sweep(it).each([1, 100_000])(
-    'shares no key, output or history with the earlier run (input repeated %i times)',
-    (times) =>
-      withHost([job, Wallet], async ({ app, hosts }) => {
-        const first = await app.invoke(job, 'old input.'.repeat(times), AGAIN)
-        const run = await app.start(job, 'new input.'.repeat(times), AGAIN)
-        const second = await run.result()
-        await hosts[0]!.restart()
-        const output = []
-        for await (const event of run.output()) output.push(event)
-        expect(second.key).not.toBe(first.key)
-        expect(output).toMatchObject([{ chunk: 'new input.' }])
-        expect((await run.history()).filter(({ type }) => type === 'started')).toHaveLength(1)
-        expect(await app.entity(Wallet, id).query('cents')).toBe(2)
-      }),
+  it.each([1, 100_000])('shares no key, output or history with the earlier run (input repeated %i times)', (times) =>
+    withHost([job, Wallet], async ({ app, hosts }) => {
+      const first = await app.invoke(job, 'old input.'.repeat(times), AGAIN)
+      const run = await app.start(job, 'new input.'.repeat(times), AGAIN)
+      const second = await run.result()
+      await hosts[0]!.restart()
+      const output = []
+      for await (const event of run.output()) output.push(event)
+      expect(second.key).not.toBe(first.key)
+      expect(output).toMatchObject([{ chunk: 'new input.' }])
+      expect((await run.history()).filter(({ type }) => type === 'started')).toHaveLength(1)
+      expect(await app.entity(Wallet, id).query('cents')).toBe(2)
+    }),
   )
 
   it('never gives a caller the result of a later run, even within one millisecond', () => {
@@ -107,7 +104,7 @@ describe('a start with reuseId', () => {
 })
 
 describe('a failed run', () => {
-  sweep(it).each([
+  it.each([
     ['retry', 1],
     ['restart', 1],
     ['restart', 600_000],
@@ -140,7 +137,7 @@ describe('a failed run', () => {
 describe('a child with an id', () => {
   const parent = workflow('parent', (ctx) => ctx.child(job, 'child', { id }))
 
-  sweep(it).each([
+  it.each([
     ['function', parent],
     ['graph', graph('parent', (w) => w.child(job, 'child', { id }))],
   ])('of a %s keeps it when its step is retried', (_, definition) =>

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf } from '../entities/fixtures.js'
 import { stepsOf, untilEnded, withHost } from './fixtures.js'
 
@@ -30,7 +29,7 @@ describe('a signal that comes after its wait has lost a race', () => {
     }
   const loses = thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))
 
-  sweep(it).each<[string, Part]>([
+  it.each<[string, Part]>([
     ['a timer', loses],
     ['a task, in Promise.any', thenSleep((ctx) => Promise.any([ctx.run(echo, 1), ctx.waitForSignal('go')]))],
     ['a failure', thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.run(fail)]).catch(() => {}))],
@@ -57,7 +56,7 @@ describe('a signal that comes after its wait has lost a race', () => {
       if (when === 'after') await use(wait, ctx)
     }
 
-  sweep(it).each<[string, Part]>([
+  it.each<[string, Part]>([
     ['is awaited again before the signal', losesAnd((wait) => wait, 'before')],
     ['is awaited again after the signal', losesAnd((wait) => wait, 'after')],
     ['wins another race', losesAnd((wait, ctx) => Promise.race([wait, ctx.sleep('again', '1h')]), 'before')],
@@ -154,7 +153,7 @@ describe('a function that returns before its branch has ended', () => {
     }),
   )
 
-  sweep(it).each<[string, Part]>([
+  it.each<[string, Part]>([
     ['a timer has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.sleep('limit', '1h').then(() => 0)])],
     ['nothing awaits the step', async (ctx) => void ctx.run(echo, 1)],
     ['the step itself has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.run(echo, 2)])],

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { graphWhen, hasStep, withHost } from './fixtures.js'
 
 it('pays the order that it has created before a restart', async () => {
@@ -65,7 +65,7 @@ const SOURCES: [string, () => unknown][] = [
   ['performance.now()', () => performance.now()],
 ]
 
-sweep(it).each(SOURCES)('reports %s outside a step, although only a closure uses it', async (call, read) => {
+expensive(it).each(SOURCES)('reports %s outside a step, although only a closure uses it', async (call, read) => {
   const order = workflow('order', async (ctx) => {
     await ctx.sleep('pause', 1)
     const value = read()

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { NonRetryableError, type StepOutcome, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
 
@@ -56,7 +55,7 @@ function withRoles(
 const threeSteps: Handler = async (_, work) => [await work('a', 10), await work('b', 20_000), await work('c', 10)]
 
 describe('a function whose worker', () => {
-  sweep(it).each(['crash', 'pause', 'close'] as const)('suffers a %s repeats only the step that was running', (fault) =>
+  it.each(['crash', 'pause', 'close'] as const)('suffers a %s repeats only the step that was running', (fault) =>
     withRoles(threeSteps, async ({ app, addOwner, addWorker, started }) => {
       await addOwner()
       const first = await addWorker('first')
@@ -85,7 +84,7 @@ describe('a function whose worker', () => {
       },
     ))
 
-  sweep(it).each([
+  it.each([
     ['while its successor runs the same step', 35_000, ['first', 'first', 'second']],
     ['after its successor has gone on', 55_000, ['first', 'second', 'second']],
   ])('returns from a pause %s takes no further turn there', (_, pauseMs, result) =>
@@ -153,7 +152,7 @@ describe('a function that throws while one of its inline steps runs', () => {
 })
 
 describe('a function whose owner', () => {
-  sweep(it).each(['crash', 'pause', 'close'] as const)('suffers a %s keeps running on its worker', (fault) =>
+  it.each(['crash', 'pause', 'close'] as const)('suffers a %s keeps running on its worker', (fault) =>
     withRoles(threeSteps, async ({ app, cluster, addOwner, addWorker, started, calls }) => {
       const owner = await addOwner()
       await addWorker('only')

@@ -1,13 +1,12 @@
 /** Programs with which users of comparable systems have run into bugs. Each test names its report. */
 import { describe, expect, it } from 'vitest'
 import { limit, NonRetryableError, type StepFailedError, task, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: string) => value)
 
-sweep(describe).each([
+describe.each([
   ['replays eagerly', {}],
   ['caches executions', PRODUCTION],
 ])('on a host that %s', (_, options) => {

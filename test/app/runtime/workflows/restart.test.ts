@@ -9,7 +9,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, untilEnded, Wallet, withHost } from './fixtures.js'
 
@@ -42,7 +42,7 @@ describe.each([
   ['replays eagerly', {}],
   ['caches executions', PRODUCTION],
 ])('on a host that %s, a restart', (_, options) => {
-  sweep(it).each([
+  expensive(it).each([
     ['c', 'a1 b1 c2'],
     ['b', 'a1 b2 c2'],
     ['a', 'a2 b2 c2'],
@@ -86,25 +86,28 @@ describe.each([
     ['the timeout of a wait', (ctx) => ctx.waitForSignal('never', { timeout: '1s' }), undefined],
   ]
 
-  sweep(it).each(earlier)('delivers %s of an earlier step again, however often it is repeated', (_, first, value) => {
-    const count = counter()
-    const part: Part = async (ctx) => [await first(ctx), await count(ctx, 'b')]
-    return withRun(
-      part,
-      async (run) => {
-        await run.signal('early', 'sent')
-        expect(await run.result()).toEqual([value, 'b1'])
-        const before = (await run.graph()).nodes[1]
-        for (const result of ['b2', 'b3']) {
-          await run.restart('b')
-          expect(await run.result()).toEqual([value, result])
-        }
-        expect((await run.graph()).nodes[1]).toEqual(before)
-        await checkReplay(workflow('order', part), await run.journal())
-      },
-      options,
-    )
-  })
+  expensive(it).each(earlier)(
+    'delivers %s of an earlier step again, however often it is repeated',
+    (_, first, value) => {
+      const count = counter()
+      const part: Part = async (ctx) => [await first(ctx), await count(ctx, 'b')]
+      return withRun(
+        part,
+        async (run) => {
+          await run.signal('early', 'sent')
+          expect(await run.result()).toEqual([value, 'b1'])
+          const before = (await run.graph()).nodes[1]
+          for (const result of ['b2', 'b3']) {
+            await run.restart('b')
+            expect(await run.result()).toEqual([value, result])
+          }
+          expect((await run.graph()).nodes[1]).toEqual(before)
+          await checkReplay(workflow('order', part), await run.journal())
+        },
+        options,
+      )
+    },
+  )
 })
 
 describe('a restart', () => {
@@ -261,7 +264,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
     ['a task that was asked for with it', (ctx) => Promise.all([from(ctx), ctx.run(echo, 1)]), 'echo'],
   ]
 
-  sweep(it).each(repeating)('%s', (_, part, name) =>
+  expensive(it).each(repeating)('%s', (_, part, name) =>
     withRun(part, async (run) => {
       await untilEnded(run)
       expect(await errorOf(run.restart('from'))).toMatch(new RegExp(`^INVALID_STATE.*would repeat ${name},.*--force`))
@@ -331,7 +334,7 @@ describe('even a forced restart is rejected', () => {
     ],
   ]
 
-  sweep(it).each(rejected)('%s', (_, part, step, message) =>
+  expensive(it).each(rejected)('%s', (_, part, step, message) =>
     withRun(part, async (run, { cluster }) => {
       await cluster.clock.sleep('10s')
       const before = await run.graph()

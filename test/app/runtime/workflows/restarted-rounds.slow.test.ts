@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
-import { sweep } from '../../../support/sweep.js'
 import { take } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
@@ -29,7 +28,7 @@ function withRestartedRound(restarts: number, body: (run: Run) => Promise<void>)
   return withHost([chat], drive, { ...PRODUCTION, limits: { snapshotAfterBytes: 1 } })
 }
 
-sweep(describe).each([1, 2])('a round that had %i restarts before its first turn', (restarts) => {
+describe.each([1, 2])('a round that had %i restarts before its first turn', (restarts) => {
   it('does not cause recent output to be erased', () =>
     withRestartedRound(restarts, async (run) => {
       await run.cancel()

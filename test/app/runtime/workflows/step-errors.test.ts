@@ -13,7 +13,7 @@ import {
 import { setMaskedTexts } from '../../../../src/app/model/entity/masking.js'
 import { describeFailure } from '../../../../src/app/model/workflow/errors/failure.js'
 import { packError, unpackError } from '../../../../src/app/process/subprocess/protocol.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { graphWhen, hasStep, withHost } from './fixtures.js'
 
 const ONCE = { maxAttempts: 1 }
@@ -74,7 +74,7 @@ it("a thrown string fails the run as its step's error, and reaches the parent as
 })
 
 describe("a step's error", () => {
-  sweep(it).each<[string, (ctx: WorkflowContext, index: number) => Promise<unknown>]>([
+  expensive(it).each<[string, (ctx: WorkflowContext, index: number) => Promise<unknown>]>([
     ['an inline step', (ctx, index) => ctx.step('a', ONCE, () => fail(index))],
     ['a transaction', (ctx, index) => ctx.transaction('a', ONCE, () => fail(index))],
     ['a task', (ctx, index) => ctx.run(failTask, index)],
@@ -152,7 +152,7 @@ describe('a charge that returns a Response', () => {
     return step
   })
 
-  sweep(it).each([
+  expensive(it).each([
     ['an inline step', caught((ctx) => ctx.step('charge', charge))],
     ['a task', caught((ctx) => ctx.run(chargeTask))],
     ['a child', caught((ctx) => ctx.child(chargeFn, undefined))],

@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { graph, NonRetryableError, SkipBranch, StepFailedError, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, stepsOf, untilEnded, Wallet, withHost } from './fixtures.js'
 
@@ -266,7 +266,7 @@ describe('a step that fails permanently', () => {
     ],
   ]
 
-  sweep(it).each(cases)('rejects with StepFailedError if it is %s', (_, ask, expected) => {
+  expensive(it).each(cases)('rejects with StepFailedError if it is %s', (_, ask, expected) => {
     const careful = workflow('careful', async (ctx) => {
       const error = await ask(ctx).catch((thrown) => thrown)
       await ctx.sleep('replay', 1)

@@ -8,7 +8,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 import { intentRows, reverse, transfer, transferred } from './transaction-fixtures.js'
@@ -84,7 +84,7 @@ async function loseCommitReply(cluster: Scenario['cluster'], worker: SimulatedHo
   worker[fault]()
 }
 
-sweep(describe).each([
+expensive(describe).each([
   ['crash', 'before the commit', { status: 'failed' }],
   ['crash', 'after the commit', { status: 'completed', value: 1 }],
   ['pause', 'before the commit', { status: 'failed' }],
@@ -109,7 +109,7 @@ sweep(describe).each([
     }, options),
   )
 
-  sweep(it).each([false, true])(
+  expensive(it).each([false, true])(
     'is undone exactly if it has committed, without a worker (owner crashes: %s)',
     (crashes) =>
       check(async (interruption) => {

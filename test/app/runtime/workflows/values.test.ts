@@ -4,7 +4,7 @@ import { applyEdit } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { fromJson, toJson } from '../../../../src/browser/values.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../../../src/client/data/values.js'
-import { sweep } from '../../../support/sweep.js'
+import { expensive } from '../../../support/cases.js'
 import { type Scenario, withHost } from './fixtures.js'
 
 const VALUE = {
@@ -62,7 +62,7 @@ const PATHS: Record<string, (scenario: Scenario) => Promise<unknown>> = {
   },
 }
 
-sweep(it).each(Object.entries(PATHS))('a value passes unchanged through %s', (_, send) =>
+expensive(it).each(Object.entries(PATHS))('a value passes unchanged through %s', (_, send) =>
   withHost([Box, echo, child, relay], async (scenario) => expect(await send(scenario)).toStrictEqual(VALUE)),
 )
 
@@ -70,7 +70,7 @@ it('a value passes unchanged through the JSON of the server and the socket clien
   expect(valueFromJson(toJson(fromJson(valueToJson(VALUE))))).toStrictEqual(VALUE)
 })
 
-sweep(it).each([
+expensive(it).each([
   ['a longer Buffer', Buffer.alloc(500), Buffer.alloc(501)],
   ['an equal Buffer', new Uint8Array(500), Buffer.alloc(500)],
   ['an equal Uint8Array', Buffer.alloc(500), new Uint8Array(500)],

@@ -11,7 +11,6 @@ import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 import { APP } from '../../../sim/serverless/platform.js'
 import { BackupWorkload } from '../../../sim/store/backups.js'
 import { startRestoredCluster } from '../../../sim/store/restore.js'
-import { sweep } from '../../../support/sweep.js'
 import { DUE_MS, WORK } from './shop.js'
 import { HOSTINGS, type Hosting, readAllRows, Site } from './site.js'
 
@@ -72,7 +71,7 @@ const WAYS: [way: string, reason: string, make: (hosting: Hosting) => Promise<Si
 ]
 
 describe.each(HOSTINGS)('a %s app', (hosting) => {
-  sweep(it).each(WAYS)('does no work after %s, and all of it once it is resumed', async (_, reason, make) => {
+  it.each(WAYS)('does no work after %s, and all of it once it is resumed', async (_, reason, make) => {
     const site = await make(hosting)
     await site.cluster.run(async () => {
       await site.startHosting(hosting)

@@ -4,7 +4,6 @@ import { readTail } from '../../../../src/app/runtime/base/log.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import { APP } from '../../../sim/serverless/platform.js'
-import { sweep } from '../../../support/sweep.js'
 import { DUE_MS, WORK } from './shop.js'
 import { Site } from './site.js'
 
@@ -74,7 +73,7 @@ const REQUESTS: [request: string, send: (app: App, site: Site) => Promise<unknow
 ]
 
 describe('in a paused app', () => {
-  sweep(it).each(REPAIRS)('%s keeps the %s from acting after the resume', (_, prevented, apply) =>
+  it.each(REPAIRS)('%s keeps the %s from acting after the resume', (_, prevented, apply) =>
     withPausedShop(async (app, site) => {
       await apply(app)
       await site.sleep(1_000)
@@ -85,7 +84,7 @@ describe('in a paused app', () => {
     }),
   )
 
-  sweep(it).each(REQUESTS)('%s is answered, and starts no work', (_, send, answer) =>
+  it.each(REQUESTS)('%s is answered, and starts no work', (_, send, answer) =>
     withPausedShop(async (app, site) => {
       expect(await send(app, site)).toEqual(answer)
       await site.sleep(3_000)

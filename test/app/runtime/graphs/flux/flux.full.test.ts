@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { defineBenchmark, expectedValues } from '../../../../../bench/lib/apps/flux.js'
 import type { App, Run, TaskStatus, Workflow } from '../../../../../src/app/index.js'
 import { type SimulatedCluster, simulate } from '../../../../../src/testing/index.js'
-import { isFullVolume } from '../../../../support/volume.js'
 import { errorOf, upTo } from '../../entities/fixtures.js'
 import * as graphs from './graphs.js'
 import { finalNodes, withAndWithoutCrashes } from './harness.js'
@@ -164,7 +163,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     withAndWithoutCrashes(
       (work) => defineBenchmark(name, work, { slowOneIn: 13, shards: 2 }),
       async ({ app }) => {
-        const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, n, { id: `${n}` })))
+        const runs = await Promise.all(upTo(8).map((n) => app.start(name, n, { id: `${n}` })))
         for (const run of runs) expect(Object.values(await valuesOf(run))).toEqual(expectedValues(name, Number(run.id)))
         const log = (await Promise.all(runs.map((run) => run.history()))).flat()
         expect(log.filter(({ type }) => type === 'completed')).toHaveLength(tasks * runs.length)

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { sweep } from '../../../../support/sweep.js'
 import { type RestoreCase, runWithRestore } from './harness.js'
 import { DIFFERENT_STARTS, REPEATED_STARTS } from './starts.js'
 import { DIFFERENT_STEPS, REPEATED_STEPS, UNRECOGNIZABLE_STEPS } from './steps.js'
@@ -13,7 +12,7 @@ describe('work that is repeated after a restore keeps its key', () => {
   }
 
   it.each(rowsOf(REPEATED_STARTS))('%s', expectChargedOnce)
-  sweep(it).each(rowsOf(REPEATED_STEPS))('%s', expectChargedOnce)
+  it.each(rowsOf(REPEATED_STEPS))('%s', expectChargedOnce)
 })
 
 describe('different work never shares a key', () => {
@@ -22,11 +21,11 @@ describe('different work never shares a key', () => {
   }
 
   it.each(rowsOf(DIFFERENT_STARTS))('%s', expectNoneIgnored)
-  sweep(it).each(rowsOf(DIFFERENT_STEPS))('%s', expectNoneIgnored)
+  it.each(rowsOf(DIFFERENT_STEPS))('%s', expectNoneIgnored)
 })
 
 describe('work that may be different gets a new key', () => {
-  sweep(it).each(rowsOf(UNRECOGNIZABLE_STEPS))('%s', async (_, each) => {
+  it.each(rowsOf(UNRECOGNIZABLE_STEPS))('%s', async (_, each) => {
     expect(await runWithRestore(each)).toEqual({ charged: ['a', 'a', 'b', 'b'], ignored: [] })
   })
 })
