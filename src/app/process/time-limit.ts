@@ -1,6 +1,7 @@
 import { type Context, createContext, runInContext } from 'node:vm'
 import { resetMsgpack } from '../../client/data/values.js'
 import type { Clock } from '../../common/base/ports.js'
+import { TokenBucket } from '../../common/base/token-bucket.js'
 
 /** This many calls in a row can be interrupted at the full limit. */
 const BURST_CALLS = 4
@@ -15,23 +16,26 @@ export class Interrupter {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #limitMs: number
   #context: Context | undefined
-  /** A token bucket of the time that interrupted calls may take, as the moment at which it was empty. */
-  #emptyMs = Number.NEGATIVE_INFINITY
-  /** The token bucket for `REFUSAL`, as the moment at which it is full again. */
-  #repaidMs = Number.NEGATIVE_INFINITY
+  /** The milliseconds that interrupted calls may still take before the limit shrinks. */
+  readonly #credit: TokenBucket
+  /** While this is in debt, calls are refused. See `REFUSAL`. */
+  readonly #tolerance: TokenBucket
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, limitMs: number) {
     this.#clock = clock
     this.#limitMs = limitMs
+    this.#credit = new TokenBucket({ capacity: BURST_CALLS * limitMs, tokensPerMs: WASTED_RATIO_MAX })
+    this.#tolerance = new TokenBucket({ capacity: Math.max(REFUSAL.burstMs, BURST_CALLS * limitMs), tokensPerMs: 1 })
   }
 
   /** Implements `TimeLimit`. An interruption skips `finally` blocks, so the caller must discard what `call` has changed. */
   readonly run = (call: () => unknown): unknown => {
     const nowMs = this.#clock.monotonicMs()
-    if (this.#repaidMs - nowMs > Math.max(REFUSAL.burstMs, BURST_CALLS * this.#limitMs))
+    this.#credit.refill(nowMs)
+    this.#tolerance.refill(nowMs)
+    if (this.#tolerance.tokens < 0)
       throw new Error('it has blocked a host in the last hour, and was not run because too many such calls hang')
-    const creditMs = Math.min(BURST_CALLS * this.#limitMs, (nowMs - this.#emptyMs) * WASTED_RATIO_MAX)
-    const timeout = Math.ceil(Math.min(this.#limitMs, Math.max(LIMIT_MS_MIN, creditMs)))
+    const timeout = Math.ceil(Math.min(this.#limitMs, Math.max(LIMIT_MS_MIN, this.#credit.tokens)))
     this.#context ??= createContext()
     this.#context.call = call
     try {
@@ -39,8 +43,8 @@ export class Interrupter {
     } catch (error) {
       if (Object(error).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
       resetMsgpack()
-      this.#emptyMs = nowMs - Math.max(0, creditMs - timeout) / WASTED_RATIO_MAX
-      this.#repaidMs = Math.max(this.#repaidMs, nowMs) + timeout / REFUSAL.wastedRatio
+      this.#credit.take(timeout, { debtMsMax: 0 })
+      this.#tolerance.take(timeout / REFUSAL.wastedRatio)
       const problem = `it has blocked a host in the last hour, and was stopped after ${timeout} ms`
       throw new Error(`${problem}; bound its arguments in a schema`)
     } finally {

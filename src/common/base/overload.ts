@@ -1,16 +1,14 @@
 import type { Limits } from './limits.js'
 import type { Clock, Metrics } from './ports.js'
+import { TokenBucket } from './token-bucket.js'
 
 /** The lag is a moving average over about this many timers. */
 const TIMERS = 8
 /** Caps each lag sample, so that a single stall does not count as overload. */
 const LATE_MS_MAX = 100
 const PERIOD_MS = 3_000
-const BUDGET_MS_MAX = 120_000
-/**
- * Budget earned per millisecond outside a backoff period. In the long run, backoff takes at most a quarter of the time.
- */
-const BUDGET_PER_MS = 1 / 3
+/** A token is a millisecond of backoff. In the long run, backoff takes at most a quarter of the time. */
+const BUDGET = { capacity: 120_000, tokensPerMs: 1 / 3 }
 /** During a backoff period, background work waits this long between two steps. */
 const PAUSE_MS = 1_000
 
@@ -35,8 +33,7 @@ export class OverloadDetector implements Backoff {
   readonly #metrics: Pick<Metrics, 'count'>
   #lagMs = 0
   #untilMs: number
-  /** The backoff budget that remains at the end of the latest period (`#untilMs`). */
-  #budgetMs = BUDGET_MS_MAX
+  readonly #budget = new TokenBucket(BUDGET)
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, limits: Limits, metrics: Pick<Metrics, 'count'>) {
     this.#clock = clock
@@ -58,9 +55,11 @@ export class OverloadDetector implements Backoff {
   /** Starts a backoff period, unless one is running or the budget is used up. */
   backOff(): void {
     const nowMs = this.#clock.monotonicMs()
-    const budgetMs = Math.min(BUDGET_MS_MAX, this.#budgetMs + (nowMs - this.#untilMs) * BUDGET_PER_MS)
-    if (nowMs < this.#untilMs || budgetMs < PERIOD_MS) return
-    this.#budgetMs = budgetMs - PERIOD_MS
+    if (nowMs < this.#untilMs) return
+    this.#budget.refill(nowMs)
+    if (this.#budget.tokens < PERIOD_MS) return
+    // The period also costs the tokens that accrue during it.
+    this.#budget.take(PERIOD_MS + PERIOD_MS * BUDGET.tokensPerMs)
     this.#untilMs = nowMs + PERIOD_MS
     this.#metrics.count('overload_seconds_total', PERIOD_MS / 1_000)
   }

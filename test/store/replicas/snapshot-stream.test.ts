@@ -647,9 +647,10 @@ describe('a snapshot being received', () => {
     chunk(1, false, new Uint8Array(600_000))
     written()
     advance(999)
-    expect([pulls(), throttle.out.hasTokens(999)]).toEqual([[1], true])
+    const move = { urgency: 0, previousMs: 0 }
+    expect([pulls(), throttle.admits('out', move)]).toEqual([[1], true])
     advance(2)
-    expect([pulls(), throttle.in.hasTokens(1_001)]).toEqual([[1, 2], true])
+    expect([pulls(), throttle.admits('in', move)]).toEqual([[1, 2], true])
   })
 
   it.each([

@@ -1,6 +1,9 @@
+import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { MiB, type Quota, type Scope } from './client-limits.js'
 
 const BURST_SECONDS = 10
+/** A token is one millisecond's worth of the quota of calls. */
+const CALL_RATE = { capacity: BURST_SECONDS * 1_000, tokensPerMs: 1 }
 /** An entity's host keeps a feed for up to this long after its last watcher has gone. */
 const FEED_LINGER_MS = 20_000
 
@@ -30,8 +33,7 @@ export class Account<Member> {
   readonly members = new Set<Member>()
   /** By entity, and then by view. */
   readonly #feeds = new Map<string, Map<string, HeldFeed>>()
-  /** A token bucket, as the time at which it is full again. */
-  #refilledMs = Number.NEGATIVE_INFINITY
+  readonly #calls = new TokenBucket(CALL_RATE)
 
   constructor(scope: Scope, quota: Quota) {
     this.scope = scope
@@ -44,15 +46,17 @@ export class Account<Member> {
   }
 
   canPay(calls: number, nowMs: number): boolean {
-    return Math.max(0, this.#refilledMs - nowMs) + this.#priceMs(calls) <= BURST_SECONDS * 1_000
+    this.#calls.refill(nowMs)
+    return this.#priceMs(calls) <= this.#calls.tokens
   }
 
   pay(calls: number, nowMs: number): void {
-    this.#refilledMs = Math.max(this.#refilledMs, nowMs) + this.#priceMs(calls)
+    this.#calls.refill(nowMs)
+    this.#calls.take(this.#priceMs(calls))
   }
 
   refund(calls: number): void {
-    this.#refilledMs -= this.#priceMs(calls)
+    this.#calls.refund(this.#priceMs(calls))
   }
 
   /** Returns the limit that watching `feed` would exceed, if any. */
@@ -91,7 +95,8 @@ export class Account<Member> {
 
   /** Whether a new account would be no different. */
   isUnused(nowMs: number): boolean {
-    return this.members.size === 0 && this.#feeds.size === 0 && this.#refilledMs <= nowMs
+    this.#calls.refill(nowMs)
+    return this.members.size === 0 && this.#feeds.size === 0 && this.#calls.isFull
   }
 
   /** No input costs more than half a burst, so that a low rate does not rule it out altogether. */

@@ -5,6 +5,7 @@ import {
   type ServerMessage,
   toFrames,
 } from '../../../browser/protocol.js'
+import { TokenBucket } from '../../../common/base/token-bucket.js'
 import type { Ticket } from '../admission/ticket.js'
 import type { ServiceState } from '../exchange.js'
 import type { FlushQueue } from './flush-queue.js'
@@ -70,7 +71,8 @@ export class Wire {
   /** The socket has been read between these two heartbeats, so a frame that is read now has arrived after the first. */
   #heartbeats = { previousMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY }
   /** The time at which the messages read so far are within the rate limit. */
-  #paidUntilMs = Number.NEGATIVE_INFINITY
+  /** A token is one millisecond's worth of messages, so a burst may use the rate of one second. */
+  readonly #messages = new TokenBucket({ capacity: 1_000, tokensPerMs: 1 })
   #cancelPause: (() => void) | null = null
   #isClosed = false
 
@@ -220,15 +222,16 @@ export class Wire {
     }
   }
 
-  /** A token bucket that allows a burst of one second. */
+  /** Stops reading from a client that sends too many messages, until its rate is within the limit again. */
   #limitRate(messages: number): void {
     const { clock, limits } = this.#shared
-    const nowMs = clock.monotonicMs()
     const costMs = (1_000 * messages) / Math.min(limits.socketMessagesPerSecondMax, this.#ticket.messagesPerSecondMax)
-    this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - 1_000) + costMs
-    if (this.#paidUntilMs <= nowMs) return
+    this.#messages.refill(clock.monotonicMs())
+    this.#messages.take(costMs)
+    const debtMs = -this.#messages.tokens
+    if (debtMs <= 0) return
     this.#port.pause()
     this.#cancelPause?.()
-    this.#cancelPause = clock.setTimer(this.#paidUntilMs - nowMs, () => this.#port.resume())
+    this.#cancelPause = clock.setTimer(debtMs, () => this.#port.resume())
   }
 }

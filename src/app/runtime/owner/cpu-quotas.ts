@@ -1,3 +1,4 @@
+import { TokenBucket } from '../../../common/base/token-bucket.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { type ClientScope, limitMessage, type Visitor } from '../../model/entity/visitor.js'
 import type { AppPorts } from '../base/ports.js'
@@ -7,6 +8,8 @@ import type { AppPorts } from '../base/ports.js'
  * leave the rest to the client's own requests.
  */
 const BURST_MS = { request: 10_000, watch: 5_000 }
+/** A token is one millisecond's worth of an account's quota. */
+const RATE = { capacity: BURST_MS.request, tokensPerMs: 1 }
 export const NO_ACCOUNTS: readonly CpuAccount[] = []
 
 export interface CpuAccount {
@@ -44,8 +47,8 @@ export function cpuAccountsOf(
  */
 export class CpuQuotas {
   readonly #ports: Pick<AppPorts, 'clock' | 'userCode' | 'metrics'>
-  /** A token bucket for each account, as the time at which it is full again. */
-  readonly #refilledMs = new Map<string, number>()
+  /** By the key of the account. An account without a bucket has its whole burst. */
+  readonly #buckets = new Map<string, TokenBucket>()
 
   constructor(ports: Pick<AppPorts, 'clock' | 'userCode' | 'metrics'>) {
     this.#ports = ports
@@ -63,8 +66,10 @@ export class CpuQuotas {
       // CPU time includes other threads, and elapsed time includes breakpoints and other processes.
       const usedMs = Math.min(userCode.cpuTimeMs() - startCpuMs, clock.monotonicMs() - startMs)
       for (const { key, msPerSecond } of accounts) {
-        const refilledMs = Math.max(startMs, this.#refilledMs.get(key) ?? startMs)
-        this.#refilledMs.set(key, refilledMs + (1_000 * usedMs) / msPerSecond)
+        const bucket = this.#buckets.get(key) ?? new TokenBucket(RATE)
+        this.#buckets.set(key, bucket)
+        bucket.refill(startMs)
+        bucket.take((1_000 * usedMs) / msPerSecond)
       }
     }
   }
@@ -85,12 +90,21 @@ export class CpuQuotas {
   /** Forgets the accounts whose buckets are full. */
   sweep(): void {
     const nowMs = this.#ports.clock.monotonicMs()
-    for (const [key, refilledMs] of this.#refilledMs) if (refilledMs <= nowMs) this.#refilledMs.delete(key)
+    for (const [key, bucket] of this.#buckets) {
+      bucket.refill(nowMs)
+      if (bucket.isFull) this.#buckets.delete(key)
+    }
   }
 
   #firstExhausted(accounts: readonly CpuAccount[]): CpuAccount | undefined {
     if (accounts.length === 0) return undefined
     const nowMs = this.#ports.clock.monotonicMs()
-    return accounts.find(({ key, burstMs }) => (this.#refilledMs.get(key) ?? nowMs) - nowMs > burstMs)
+    for (const account of accounts) {
+      const bucket = this.#buckets.get(account.key)
+      if (bucket === undefined) continue
+      bucket.refill(nowMs)
+      if (RATE.capacity - bucket.tokens > account.burstMs) return account
+    }
+    return undefined
   }
 }

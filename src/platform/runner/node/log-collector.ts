@@ -2,6 +2,7 @@ import { inspect } from 'node:util'
 import { maskSecrets } from '../../../app/model/entity/masking.js'
 import { coalesced } from '../../../app/runtime/base/timing.js'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
+import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
 import { partsOfSecret } from './secret-parts.js'
@@ -35,14 +36,14 @@ export class LogCollector {
   #pending: LogLine[] = []
   #pendingBytes = 0
   #dropped = 0
-  /** A token bucket that holds one second's worth of bytes. */
-  #budget = BYTES_PER_SECOND
-  #refilledMs: number
+  /** A token is a byte of output. */
+  readonly #budget: TokenBucket
   #cancelTimer: (() => void) | null = null
 
   constructor(deps: LogCollectorDeps) {
     this.#deps = deps
-    this.#refilledMs = deps.clock.monotonicMs()
+    const rate = { capacity: BYTES_PER_SECOND, tokensPerMs: BYTES_PER_SECOND / 1_000 }
+    this.#budget = new TokenBucket(rate, deps.clock.monotonicMs())
   }
 
   /** Sets the values that `mask` hides. Each part and line of a value counts separately, as it may be printed that way. */
@@ -63,9 +64,7 @@ export class LogCollector {
   }
 
   write(stream: StreamName, chunk: string): void {
-    const nowMs = this.#deps.clock.monotonicMs()
-    this.#budget = Math.min(BYTES_PER_SECOND, this.#budget + ((nowMs - this.#refilledMs) * BYTES_PER_SECOND) / 1_000)
-    this.#refilledMs = nowMs
+    this.#budget.refill(this.#deps.clock.monotonicMs())
     const lines = (this.#partial[stream] + chunk).split('\n')
     this.#partial[stream] = lines.pop()!.slice(0, RAW_LENGTH_MAX)
     for (const line of lines) this.#onLine(stream, line)
@@ -89,7 +88,7 @@ export class LogCollector {
     if (line === '') return
     const reserve = stream === 'stderr' ? STDERR_RESERVE_BYTES : 0
     if (line.startsWith(DROPPED_PREFIX)) this.#dropped += Number(line.slice(DROPPED_PREFIX.length)) || 0
-    else if (this.#budget + reserve <= 0 || this.#pendingBytes > PENDING_BYTES_MAX) this.#dropped++
+    else if (this.#budget.tokens + reserve <= 0 || this.#pendingBytes > PENDING_BYTES_MAX) this.#dropped++
     else this.#parseLine(stream, line)
   }
 
@@ -109,7 +108,7 @@ export class LogCollector {
     const bytes = sizeOfLine(line)
     this.#pending.push(line)
     this.#pendingBytes += bytes
-    this.#budget -= bytes
+    this.#budget.take(bytes)
   }
 
   #flushSoon(): void {

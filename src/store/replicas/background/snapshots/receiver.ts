@@ -320,7 +320,8 @@ export class SnapshotReceiver {
     incoming.lastActivityMs = this.#deps.monotonicMs()
     incoming.phase = 'writing'
     incoming.urgency = message.urgency
-    if (message.urgency < URGENCY.outage) this.#deps.throttle.in.take(message.bytes.length, PULL_AGAIN_MS)
+    if (message.urgency < URGENCY.outage)
+      this.#deps.throttle.in.take(message.bytes.length, { debtMsMax: PULL_AGAIN_MS })
     const replaces = completedChangeLogSpan(incoming.offer, partial, message.progress)
     this.#deps.state.ingest({ ...batchOf(chunk, partial.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'

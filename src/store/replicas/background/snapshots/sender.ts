@@ -2,6 +2,7 @@ import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, Version } fro
 import { NO_INDEX } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import type { Logger, Metrics } from '../../../../common/base/ports.js'
+import { TokenBucket } from '../../../../common/base/token-bucket.js'
 import { withoutObsoleteAncestors } from '../../../kv/lineage.js'
 import type { RangeMetadata } from '../../../kv/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../../../storage/types.js'
@@ -17,7 +18,6 @@ import { canResumeFrom, isSameProgress, NO_PROGRESS } from '../../base/state/sli
 import type { Replica } from '../../replica/replica.js'
 import { type SnapshotCursor, SnapshotReader } from './reader.js'
 import type { SnapshotThrottle } from './throttle.js'
-import { TokenBucket } from './token-bucket.js'
 import { hasSlot, urgencyOf } from './urgency.js'
 
 /**
@@ -139,11 +139,9 @@ export class SnapshotSender {
   constructor(deps: SnapshotSenderDeps) {
     this.#deps = deps
     this.#nextId = (deps.incarnation % 2 ** 32) * 2 ** 16 + 1
-    this.#bucket = new TokenBucket({
-      perSecond: () => deps.limits.snapshotBytesPerSecondMax,
-      burstMs: 1_000,
-      nowMs: deps.monotonicMs(),
-    })
+    const bytesPerSecond = deps.limits.snapshotBytesPerSecondMax
+    const rate = { capacity: bytesPerSecond, tokensPerMs: bytesPerSecond / 1_000 }
+    this.#bucket = new TokenBucket(rate, deps.monotonicMs())
   }
 
   get activeCount(): number {
@@ -340,7 +338,8 @@ export class SnapshotSender {
     const { pendingPull, chunk, reader } = outgoing
     if (pendingPull === null || reader === null) return
     const { throttle, limits, monotonicMs } = this.#deps
-    if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecondMax')
+    this.#bucket.refill(monotonicMs())
+    if (this.#bucket.tokens <= 0) return limits.hit('snapshotBytesPerSecondMax')
     const urgency = this.#chunkUrgency(outgoing)
     if (!outgoing.isSendingGrowth && !throttle.admits('out', { urgency, previousMs: outgoing.servedMs })) return
     outgoing.servedMs = monotonicMs()

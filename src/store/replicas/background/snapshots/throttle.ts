@@ -1,7 +1,7 @@
 import type { Limits } from '../../../../common/base/limits.js'
 import type { OverloadDetector } from '../../../../common/base/overload.js'
+import { TokenBucket } from '../../../../common/base/token-bucket.js'
 import { URGENCY } from '../../base/ports.js'
-import { TokenBucket } from './token-bucket.js'
 
 /** A node has clients for this long after a request. */
 const CLIENT_IDLE_MS = 2_000
@@ -28,6 +28,7 @@ interface SnapshotThrottleDeps {
  */
 export class SnapshotThrottle {
   readonly #deps: SnapshotThrottleDeps
+  /** A token is a byte. */
   readonly out: TokenBucket
   /** Separate from `out`, so that incoming snapshots cannot starve outgoing ones. */
   readonly in: TokenBucket
@@ -35,9 +36,16 @@ export class SnapshotThrottle {
 
   constructor(deps: SnapshotThrottleDeps) {
     this.#deps = deps
-    const rate = { perSecond: deps.bytesPerSecond, burstMs: BURST_MS, nowMs: deps.monotonicMs() }
-    this.out = new TokenBucket(rate)
-    this.in = new TokenBucket(rate)
+    const rate = {
+      get tokensPerMs() {
+        return deps.bytesPerSecond() / 1_000
+      },
+      get capacity() {
+        return this.tokensPerMs * BURST_MS
+      },
+    }
+    this.out = new TokenBucket(rate, deps.monotonicMs())
+    this.in = new TokenBucket(rate, deps.monotonicMs())
   }
 
   /** Call this when the node serves a read or applies a write. */
@@ -50,7 +58,8 @@ export class SnapshotThrottle {
     if (urgency >= URGENCY.outage) return true
     const nowMs = this.#deps.monotonicMs()
     if (nowMs - previousMs < this.#pauseMs() * (urgency === URGENCY.repair ? REPAIR_PAUSE_FRACTION : 1)) return false
-    if (this[direction].hasTokens(nowMs)) return true
+    this[direction].refill(nowMs)
+    if (this[direction].tokens > 0) return true
     this.#deps.limits.hit('snapshotBytesPerSecond')
     return false
   }
