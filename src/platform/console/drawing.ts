@@ -44,7 +44,7 @@ export async function toSvg(graph: RunGraph): Promise<string> {
 <marker id="arrow" markerWidth="7" markerHeight="6" refX="7" refY="3" orient="auto"><path d="M0 0L7 3L0 6z" fill="#8c959f"/></marker>
 <g fill="none" stroke="#8c959f" stroke-width="1.3">${arrows}</g>
 ${shapes}</svg>
-`.text
+`.toString()
 }
 
 function shapeOf(node: GraphNode, { x, y }: Point, width: number) {

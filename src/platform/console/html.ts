@@ -1,22 +1,25 @@
-/** Trusted markup, which `html` inserts without escaping. */
-export class Html {
-  readonly text: string
+/** The templates of `hono/html`, restricted to synchronous content. */
+import { html as honoHtml } from 'hono/html'
+import type { HtmlEscaped } from 'hono/utils/html'
 
-  constructor(text: string) {
-    this.text = text
-  }
-}
+export { raw } from 'hono/html'
+
+/** Trusted markup from `html` or `raw`, which `html` inserts without escaping. `toString` returns its text. */
+export type Html = HtmlEscaped
 
 export type Content = Html | string | number | false | null | undefined | readonly Content[]
 
 /** A template tag that escapes every value except `Html`. Attribute values must be quoted in the template. */
 export function html(parts: TemplateStringsArray, ...values: readonly Content[]): Html {
-  return new Html(parts.map((part, at) => part + textOf(values[at])).join(''))
+  return honoHtml(parts, ...values.map(withObjectsAsText)) as Html
 }
 
-function textOf(content: Content): string {
-  if (content instanceof Html) return content.text
-  if (Array.isArray(content)) return content.map(textOf).join('')
-  if (content === false || content === null || content === undefined) return ''
-  return String(content).replace(/[&<>"']/g, (char) => `&#${char.charCodeAt(0)};`)
+/**
+ * Hono trusts any object with the property `isEscaped`, and returns a promise if it also has `callbacks`. A stored row
+ * can hold such an object where a page expects a string. Real markup is a `String` object, which no decoder creates.
+ */
+function withObjectsAsText(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withObjectsAsText)
+  const isOtherObject = typeof value === 'object' && value !== null && !(value instanceof String)
+  return isOtherObject ? String(value) : value
 }

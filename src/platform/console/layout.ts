@@ -2,7 +2,7 @@
 
 import { describeLargeValue, isLargeValue } from '../../app/model/workflow/rows/large-values.js'
 import { valueToJson } from '../../client/data/value-json.js'
-import { type Content, Html, html } from './html.js'
+import { type Content, type Html, html, raw } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
 
@@ -44,7 +44,7 @@ export const PATHS = {
   deadLetters: '/dead-letters/:app/:type',
 } as const
 
-const LIVE_SCRIPT = new Html('<script type="module" src="/assets/live.js"></script>')
+const LIVE_SCRIPT = raw('<script type="module" src="/assets/live.js"></script>')
 const INLINE_LENGTH_MAX = 90
 const VALUE_LENGTH_MAX = 20_000
 
@@ -117,8 +117,7 @@ ${isLive && LIVE_SCRIPT}
 <main><header id="header">${trail && html`<div class="trail">${trail.map((part, at) => [at > 0 && ' / ', part])}</div>`}
 <h1>${title}</h1>${status && html`<span id="status">${badge(status)}</span>`}
 <div class="tools">${tools}${isLive && html`<button id="live" class="good" title="Pause or resume refreshing">Live</button>`}</div></header>
-<p id="stale" class="note warn" aria-live="polite" hidden></p>${notice}<div id="content">${body}</div></main></html>`
-    .text
+<p id="stale" class="note warn" aria-live="polite" hidden></p>${notice}<div id="content">${body}</div></main></html>`.toString()
 }
 
 /** Fills in the `:name` parameters of a route pattern, and appends the other parameters as a query string. */

@@ -47,7 +47,9 @@ it('shows the rate of conflicts, and the oldest lock with the range that it wait
   }
   const at = (time: number, conflicts: number) => nodeCharts(nodes(conflicts)).map((chart) => ({ ...chart, time }))
   expect(between(at(0, 10), at(2_000, 16))).toMatchObject({ conflicts: 3, n1: 12 })
-  expect(nodesTable(nodes(16)).text.replaceAll(/<.*?>/g, ' ')).toMatch(/16 +12 s +in range +4 , waits for range +7/)
+  expect(nodesTable(nodes(16)).toString().replaceAll(/<.*?>/g, ' ')).toMatch(
+    /16 +12 s +in range +4 , waits for range +7/,
+  )
 })
 
 it('the history of the charts has only the types that the viewer may inspect', () => {

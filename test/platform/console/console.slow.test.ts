@@ -581,7 +581,7 @@ it('the Data page lists string and tuple keys across pages, without the internal
   let pages = ''
   for (let path: string | undefined = '/data'; path !== undefined; ) {
     const page: string = await (await fetch(running.url + path)).text()
-    pages += page.replaceAll('&#34;', '"')
+    pages += page.replaceAll('&quot;', '"')
     path = /href="([^"]*)">More keys/.exec(page)?.[1]
   }
   expect(pages.match(/"text-\d+"/g)).toHaveLength(60)
@@ -648,7 +648,7 @@ describe('dead-lettered messages', () => {
     it('are resent by the console only after a confirmation', async () => {
       expect(await post('resend', ids[0]!)).toContain('may already have run')
       const form = /action="([^"]*force=true[^"]*)".*?required> It may have run already/s
-      const target = form.exec(await (await fetch(url())).text())![1]!.replaceAll('&#38;', '&')
+      const target = form.exec(await (await fetch(url())).text())![1]!.replaceAll('&amp;', '&')
       expect(await (await fetch(new URL(target, url()), { method: 'POST' })).text()).toContain('Message resent.')
     })
 

@@ -15,7 +15,7 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { missingHostWarning } from '../commit-text.js'
 import { toSvg } from '../drawing.js'
 import { action } from '../form-controls.js'
-import { type Content, Html, html } from '../html.js'
+import { type Content, type Html, html, raw } from '../html.js'
 import {
   buttonLink,
   count,
@@ -125,7 +125,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     ? [publishedSection(graph), actions, unreadSignalsSection(graph), outputs, payloads, stepsSection, timelineSection]
     : [
         isStuck && actions,
-        section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
+        section('Graph', html`<div class="scroll graph">${raw(await toSvg(graph))}</div>`),
         timelineSection,
         outputs,
         payloads,
