@@ -1,7 +1,8 @@
 import { type Command, Option } from 'commander'
+import { fromStoredCommit, type StoredCommit } from '../../src/app/model/entity/commit.js'
 import { RESERVED_NAMES } from '../../src/app/model/entity/definition.js'
 import { PendingWork } from '../../src/app/model/entity/pending-work.js'
-import { type Commit, type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
+import { type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
 import { decode } from '../../src/app/model/entity/values.js'
 import { entityExists, readTail, rowsOldestFirst } from '../../src/app/runtime/base/log.js'
 import { describeEntityFailure, listFailures, readFailures } from '../../src/app/runtime/storage/inspect/failures.js'
@@ -146,9 +147,10 @@ function historyCommand(context: Context): Command {
         const bounds = options.revision === undefined ? {} : { upTo: options.revision }
         for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
           if (rowType !== 'commit') continue
-          const { deltas: _, ...commit } = decode<Commit>(bytes)
+          const { deltas: _, ...stored } = decode<StoredCommit>(bytes)
+          const commit = fromStoredCommit(stored)
           const lines = options.json
-            ? [jsonOf({ revision, ...commit })]
+            ? [jsonOf({ revision, ...stored })]
             : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
           await writeLine(context.terminal, lines.map(printable).join('\n    '))
         }

@@ -1,9 +1,11 @@
+import type { Commit, StoredEvent } from '../app/model/entity/commit.js'
+import { decodeCommit, toStoredCommit } from '../app/model/entity/commit.js'
 import { definitionOf, type EntityDefinition, expectCaller, expectId } from '../app/model/entity/definition.js'
 import { findDifference } from '../app/model/entity/equality.js'
 import { appLimits } from '../app/model/entity/limits.js'
 import { EntityMachine, type Step } from '../app/model/entity/machine.js'
 import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/model/entity/outcome.js'
-import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/model/entity/rows.js'
+import type { EntityKey, Snapshot } from '../app/model/entity/rows.js'
 import type { Arguments, Entity, EventOf, LiveTypes, Message, Result } from '../app/model/entity/types.js'
 import { decode, encode, encodeChecked } from '../app/model/entity/values.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
@@ -71,7 +73,7 @@ export function testEntity<S, E, C, V, L>(type: Entity<S, E, C, V, L>, id = 'tes
 }
 
 function withoutDeltas({ deltas: _, ...commit }: Commit): Commit {
-  return decode(encode(commit))
+  return decodeCommit(encode(toStoredCommit(commit)))
 }
 
 class InMemoryEntity {
@@ -192,8 +194,8 @@ class InMemoryEntity {
   }
 
   #fireTimersUpTo(endMs: number): void {
-    for (let zeroDelayTimers = 0; this.#machine.pending.firstTimerMs <= endMs; zeroDelayTimers++) {
-      const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
+    for (let zeroDelayTimers = 0; this.#machine.pending.timers.firstDueMs <= endMs; zeroDelayTimers++) {
+      const { name, dueMs } = [...this.#machine.pending.timers].sort((a, b) => a.dueMs - b.dueMs)[0]!
       if (dueMs > this.#nowMs) zeroDelayTimers = 0
       if (zeroDelayTimers > ZERO_DELAY_TIMERS_MAX)
         throw new Error(`the timer ${name} is set again and again without a delay`)

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/entity/machine.ts
     text: |-
-      const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
+      Math.max(nowMs, issuedAt))
     replacement: |-
-      const timeMs = this.#nextCommitTime(nowMs)
+      Math.max(nowMs, 0 * issuedAt))

@@ -4,9 +4,9 @@ killedBy:
   test: test/app/runtime/entities/changed-code
   title: and its history survive a changed reducer
 edits:
-  - file: src/app/model/entity/machine.ts
+  - file: src/app/model/entity/load.ts
     text: |-
-      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta), this.#cost)
+      for (const delta of commit.deltas ?? []) value = applyDelta(value, decode(delta), cost)
     replacement: |-
-      if (commit.deltas) this.replayEvents(commit.events!)
-            void applyDelta
+      if (commit.deltas) for (const event of commit.events!) reducerFor(definition, event)(value as object)
+          void applyDelta

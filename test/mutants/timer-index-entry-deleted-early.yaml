@@ -4,14 +4,8 @@ killedBy:
   test: test/app/runtime/limits/priorities
   title: from a schedule is inherited by children
 edits:
-  - file: src/app/model/entity/machine.ts
+  - file: src/app/model/entity/log-writer.ts
     text: |-
-      write(pending.wakeAt, null)
+      if (newWakeAt !== null) rows.push(
     replacement: |-
-      const wasSet = pending.wakeAt !== null
-          write(pending.wakeAt, null)
-  - file: src/app/model/entity/machine.ts
-    text: |-
-      write(pending.wakeAt, NO_VALUE)
-    replacement: |-
-      if (!wasSet) write(pending.wakeAt, NO_VALUE)
+      if (newWakeAt !== null && oldWakeAt === null) rows.push(

@@ -8,4 +8,4 @@ edits:
     text: |-
       freeze(view(lend(this.#value)), previous, 'its value')
     replacement: |-
-      view(this.source)
+      view(this.#source)

@@ -1,7 +1,8 @@
 import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
+import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import { definitionsIn } from '../../../src/app/model/entity/definition.js'
-import type { Commit, ShardKey } from '../../../src/app/model/entity/rows.js'
+import type { ShardKey } from '../../../src/app/model/entity/rows.js'
 import type { Change } from '../../../src/client/index.js'
 
 type State = TableState | { chips: number }
@@ -37,13 +38,13 @@ export class Ledger {
     })
     commits.sort((a, b) => a.version - b.version || a.revision - b.revision)
     for (const [index, { entityType, id, value, version }] of commits.entries()) {
-      this.#applyEvents(entityType, id, value as Commit)
-      this.#trackMessages(value as Commit)
+      this.#applyEvents(entityType, id, value as StoredCommit)
+      this.#trackMessages(value as StoredCommit)
       if (commits[index + 1]?.version !== version) this.#checkTotal(version)
     }
   }
 
-  #applyEvents(entityType: string, id: string, { events = [] }: Commit): void {
+  #applyEvents(entityType: string, id: string, { events = [] }: StoredCommit): void {
     const definition = definitions.get(entityType)!
     const previous = this.#states.get(`${entityType}/${id}`)
     if (previous !== undefined) this.chips.held -= chipsIn(previous)
@@ -58,7 +59,7 @@ export class Ledger {
    * Tracks chips in transit. A message holds its chips until the receiver accepts it or the sender records it as
    * settled.
    */
-  #trackMessages({ sends = [], call, outcome = {}, settled }: Commit): void {
+  #trackMessages({ sends = [], call, outcome = {}, settled }: StoredCommit): void {
     for (const { id, args } of sends.filter(({ type }) => definitions.has(type))) {
       this.#messages.set(id, args.at(-1) as number)
       this.chips.messages += args.at(-1) as number

@@ -1,4 +1,4 @@
-import type { Commit } from '../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import type { Holdfast } from '../../../src/client/index.js'
 
 interface Bet {
@@ -31,7 +31,7 @@ export class Referee {
       const [, id, ...rest] = key as unknown[]
       if (typeof id !== 'string' || rest.length !== 1) continue
       if (!tables.has(id)) tables.set(id, new TableReplay(id))
-      const { events = [], call } = value as Commit
+      const { events = [], call } = value as StoredCommit
       for (const [name, data] of events) tables.get(id)!.apply(name, data as EventData, call?.caller)
     }
     const stored = new Set([...tables.values()].flatMap(({ bets }) => bets))

@@ -1,48 +1,67 @@
 /** Formats entity commits and run history as text, for the console and the CLI. */
 
+import type { Commit } from '../../app/model/entity/commit.js'
 import { hostLabel } from '../../app/model/entity/host-name.js'
-import type { Commit, HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
+import type { HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
 import { taskLabel } from '../../app/model/workflow/api/task-label.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { timerLabel } from '../../app/runtime/storage/inspect/failures.js'
 import { valueToJson } from '../../client/data/value-json.js'
+import { assertNever } from '../../common/base/assert.js'
 import { formatDuration } from '../../common/base/duration.js'
 
 const PRESENT_NAMES_MAX = 50
 
-export function causeOf(commit: Commit): string {
-  const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
-  if (commit.restored) return 'operator'
-  if (commit.erased) return 'the history up to here is no longer kept'
-  if (commit.ticked) return 'tick'
-  if (commit.connected !== undefined) return `${commit.connected} connected`
-  if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`
-  if (commit.presenceCleared) return 'presence removed by a deploy'
-  if (call?.name === ':cancel') return 'call cancelled by its caller'
-  if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
-  if (fired !== undefined) return timerLabel(fired)
-  if (isDiscarded) return `operator discarded ${settled}`
-  if ((deleted || rebuilt || sends?.[0]?.isResent) && settled === undefined) return 'operator'
-  return settled === undefined ? 'maintenance' : `reply to ${settled}`
+export function causeOf({ cause, deleted, sends }: Commit): string {
+  switch (cause.kind) {
+    case 'call': {
+      const { name, caller } = cause.call
+      if (name === ':cancel') return 'call cancelled by its caller'
+      return caller === null ? `call ${name}` : `call ${name} by ${caller}`
+    }
+    case 'timer':
+      return timerLabel(cause.name)
+    case 'tick':
+      return 'tick'
+    case 'settlement':
+      return cause.isDiscarded ? `operator discarded ${cause.messageId}` : `reply to ${cause.messageId}`
+    case 'connect':
+      return `${cause.caller} connected`
+    case 'disconnect':
+      return `${cause.caller} disconnected`
+    case 'presenceCleared':
+      return 'presence removed by a deploy'
+    case 'restore':
+    case 'rebuild':
+      return 'operator'
+    case 'erasure':
+      return 'the history up to here is no longer kept'
+    case 'maintenance':
+      return deleted || sends?.[0]?.isResent ? 'operator' : 'maintenance'
+    default:
+      return assertNever(cause)
+  }
 }
 
 export function* effectsOf({
+  cause,
   events = [],
   timers = [],
   sends = [],
   outcome = {},
   deleted,
-  rebuilt,
-  restored,
 }: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
-  for (const [name, dueMs] of timers)
-    yield `${timerLabel(name)} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
+  for (const change of timers) {
+    if (change.kind === 'cancel') yield `${timerLabel(change.name)} cancelled`
+    else yield `${timerLabel(change.timer.name)} at ${timeOf(change.timer.dueMs)}`
+  }
   for (const { type, to, name, args } of sends) yield `send ${messageLabel(name)} ${jsonOf(args)} to ${type}/${to}`
   if (deleted) yield 'entity deleted'
-  if (rebuilt) yield 'state rebuilt'
-  if (restored) yield `state restored from revision ${restored.revision} of ${timeOf(restored.timeMs)}`
+  if (cause.kind === 'rebuild') yield 'state rebuilt'
+  if (cause.kind === 'restore')
+    yield `state restored from revision ${cause.source.revision} of ${timeOf(cause.source.timeMs)}`
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`

@@ -1,6 +1,7 @@
 /** Invariant checks over the complete history of the store. Each generator yields the violations that it finds. */
 import { isDeepStrictEqual } from 'node:util'
-import { type ShardRecord, startsLog } from '../../../src/app/model/entity/rows.js'
+import { startsLog } from '../../../src/app/model/entity/commit.js'
+import type { ShardRecord } from '../../../src/app/model/entity/rows.js'
 import { LogCheck } from '../../../src/app/runtime/diagnostics/check-log.js'
 import type { Ledger, LedgerCommit, Log } from './ledger.js'
 import { type Account, newAccount, OPENING_BALANCE } from './model.js'

@@ -1,5 +1,5 @@
+import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import type {
-  Commit,
   DeadLetterMessage,
   EntityKey,
   RowKey,
@@ -17,7 +17,7 @@ import type { StateRecord } from '../../../src/store/kv/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { type Account, type Movement, newAccount, reducersOf } from './model.js'
 
-export interface LedgerCommit extends Commit {
+export interface LedgerCommit extends StoredCommit {
   readonly revision: number
   /**
    * When the commit was written and deleted, according to store versions. `trimmedMs` is Infinity if it still exists.
@@ -97,11 +97,16 @@ export class Ledger {
     const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
     this.logs.set(name, log)
     // Retention empties the last commit of an idle log, which counts as trimming it.
-    const isRewritten = later.some(({ value }) => value !== null && decode<Commit>(value).erased === undefined)
+    const isRewritten = later.some(({ value }) => value !== null && decode<StoredCommit>(value).erased === undefined)
     if (isRewritten) this.#cluster.report(`row ${revision} of ${name} was written twice`)
     if (isSnapshot !== undefined) return void log.snapshots.set(revision, decode(first!.value!))
     const trimmedMs = later[0] === undefined ? Number.POSITIVE_INFINITY : versionMs(later[0].version)
-    log.commits.push({ revision, writtenMs: versionMs(first!.version), trimmedMs, ...decode<Commit>(first!.value!) })
+    log.commits.push({
+      revision,
+      writtenMs: versionMs(first!.version),
+      trimmedMs,
+      ...decode<StoredCommit>(first!.value!),
+    })
   }
 }
 

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type App, type Context, entity, expose } from '../../../src/app/index.js'
+import { fromStoredCommit } from '../../../src/app/model/entity/commit.js'
 import { PendingWork } from '../../../src/app/model/entity/pending-work.js'
 import { Ledger } from '../entities/ledger.js'
 import { ON_PURPOSE } from '../entities/model.js'
@@ -133,7 +134,7 @@ export class PresenceWorkload implements Workload {
 
 function presentIn(ledger: Ledger, id: string): Set<string> {
   const pending = new PendingWork()
-  for (const commit of ledger.commitsOf(`room/${id}`)) pending.apply(commit)
+  for (const commit of ledger.commitsOf(`room/${id}`)) pending.apply(fromStoredCommit(commit))
   return new Set(pending.present)
 }
 

@@ -2,6 +2,7 @@ import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/argument
 import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { addTimerChange, type Cause, type Commit, type StepDraft } from './commit.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
 import { type Execution, executionOf } from './execution.js'
 import type { ReadOnlyAccess } from './isolation/read-only.js'
@@ -12,7 +13,6 @@ import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
 import { presentAfter } from './presence.js'
 import {
-  type Commit,
   type EntityKey,
   entityName,
   type MessageContent,
@@ -32,8 +32,6 @@ interface ContextEntity {
   readonly nextRevision: number
   readonly pending: PendingWork
   readonly erasedRuns: UseCounts
-  /** The rows that the current step has written with `Sender.write`. */
-  readonly extraRows: RowWrite[]
   changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
@@ -75,7 +73,7 @@ export class HandlerContext {
   readonly caller: string | null
   readonly nowMs: number
   readonly #entity: ContextEntity
-  readonly #commit: Commit
+  readonly #draft: StepDraft
   readonly #execution: Execution
   /** Null if the handler gets the state itself. */
   readonly #access: ReadOnlyAccess | null
@@ -89,11 +87,11 @@ export class HandlerContext {
    */
   static run(
     entity: ContextEntity,
-    commit: Commit,
+    draft: StepDraft,
     handler: (ctx: HandlerContext) => unknown,
     owner: Owner = Symbol(),
   ): unknown {
-    const ctx = new HandlerContext(entity, commit, owner)
+    const ctx = new HandlerContext(entity, draft, owner)
     try {
       const result = expectSynchronous(
         'it',
@@ -118,16 +116,16 @@ export class HandlerContext {
     return (context as HandlerContext)[TRACEPARENT]()
   }
 
-  private constructor(entity: ContextEntity, commit: Commit, owner: Owner) {
+  private constructor(entity: ContextEntity, draft: StepDraft, owner: Owner) {
     this.id = entity.key.id
     this.#execution = executionOf(entity.definition)
     this.#access = this.#execution.readOnlyAccess()
     this.state = this.#access?.wrap(entity.state) ?? entity.state
     this.exists = entity.exists
-    this.caller = commit.call?.caller ?? commit.connected ?? commit.disconnected ?? null
-    this.nowMs = commit.timeMs
+    this.caller = callerOf(draft.commit.cause)
+    this.nowMs = draft.commit.timeMs
     this.#entity = entity
-    this.#commit = commit
+    this.#draft = draft
     this.#owner = owner
   }
 
@@ -136,15 +134,15 @@ export class HandlerContext {
     const { definition, pending } = this.#entity
     if (definition.presence === undefined)
       throw new HoldfastError('COMMAND_FAILED', `${definition.type} does not track who is present; add presence: {}`)
-    this.#present ??= presentAfter(pending.present, this.#currentCommit())
+    this.#present ??= presentAfter(pending.present, this.#currentCommit().cause)
     return this.#present
   }
 
   [SENDER](): Sender {
     const entity = this.#entity
     const commit = this.#currentCommit()
-    const { messages, messageBytes, queues } = entity.pending
-    const settled = messages.get(commit.settled ?? '')
+    const { messageBytes, queues } = entity.pending
+    const settled = entity.pending.settledBy(commit.cause)
     const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
     const sender = {
       name: entityName(entity.key),
@@ -152,7 +150,7 @@ export class HandlerContext {
       definition: entity.definition,
       key: entity.key,
       erasedRuns: entity.erasedRuns,
-      write: (row: RowWrite) => void entity.extraRows.push(row),
+      write: (row: RowWrite) => void this.#draft.rows.push(row),
       outboxBytes: messageBytes - (settled?.bytes ?? 0) + commitBytes,
       commitBytes,
       waitingBytes(type: string, to?: string) {
@@ -172,7 +170,7 @@ export class HandlerContext {
   }
 
   [TRACEPARENT](): string | undefined {
-    return this.#commit.traceparent
+    return this.#draft.commit.traceparent
   }
 
   readonly emit = (name: string, data?: unknown, ...extra: unknown[]): void => {
@@ -202,16 +200,14 @@ export class HandlerContext {
     timerHandlerOf(this.#entity.definition, name)
     expectNoExtraArguments('ctx.setTimer', extra, "a timer has no data, but its handler gets the key of 'name:key'")
     const dueMs = dueTimeOf(parseDeadline(`the delay of the timer ${name}`, delay), commit.timeMs)
-    commit.timers ??= []
-    commit.timers.push([name, dueMs])
+    addTimerChange(commit, { kind: 'set', timer: { name, dueMs } })
   }
 
   readonly cancelTimer = (name: string, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     expectId('the name of the timer', name)
     expectNoExtraArguments('ctx.cancelTimer', extra, "a key is part of the name, as in 'name:key'")
-    commit.timers ??= []
-    commit.timers.push([name, null])
+    addTimerChange(commit, { kind: 'cancel', name })
   }
 
   readonly delete = (...extra: unknown[]): void => {
@@ -239,12 +235,17 @@ export class HandlerContext {
   }
 
   #currentCommit(): Commit {
-    if (!this.#hasReturned) return this.#commit
+    if (!this.#hasReturned) return this.#draft.commit
     throw new HoldfastError(
       'COMMAND_FAILED',
       'the context was used after its handler returned; handlers must be synchronous',
     )
   }
+}
+
+function callerOf(cause: Cause): string | null {
+  if (cause.kind === 'call') return cause.call.caller
+  return cause.kind === 'connect' || cause.kind === 'disconnect' ? cause.caller : null
 }
 
 /** Validates the arguments of `ctx.send`, and returns the definition of the receiver. */

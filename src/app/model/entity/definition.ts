@@ -12,12 +12,14 @@ import type { Schema } from '../../../common/base/schema.js'
 import type { Backfill } from './fields.js'
 import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
 import type { Indexed } from './indexes/types.js'
+import type { Listing } from './listing.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
 import { type LogPolicy, ROLLING_LOG } from './log-policy.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import { schemaMap } from './schema.js'
+import { isTimerHandlerName, parseTimerName } from './timers.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
 import { type ViewDefinition, viewMap } from './view.js'
 import type { ExpectedRun } from './visitor.js'
@@ -27,22 +29,6 @@ export type Handler = (...args: unknown[]) => unknown
 
 /** What an entity type implements: a user's entities, workflow runs, consumer partitions, the scheduler or limiters. */
 export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
-
-/** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
-export interface Listing {
-  /** The run's status. `updatedAt` is the cluster time at which the run entered it. */
-  readonly status: string
-  readonly updatedAt: number
-  /** The run's labels, as `name=value`. */
-  readonly labels?: readonly string[] | undefined
-  /** The run's fairness key while it has tasks to execute, otherwise null. */
-  readonly busyKey: string | null
-  /** For the child of a run, its topmost ancestor as `workflow/id`. */
-  readonly root?: string | undefined
-  /** Counters that include this run, besides the counter for its status. They change only with `status` or `tagsKey`. */
-  tags(): Iterable<string>
-  readonly tagsKey?: string
-}
 
 /** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
 export interface EntityDefinition {
@@ -201,7 +187,7 @@ export function entity<
   const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
   if (badMigration !== undefined)
     throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
-  const badTimer = Object.keys(behavior.timers ?? {}).find((name) => name === '' || name.includes(':'))
+  const badTimer = Object.keys(behavior.timers ?? {}).find((name) => !isTimerHandlerName(name))
   if (badTimer !== undefined)
     throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
   const { commands, views = {} } = behavior
@@ -398,8 +384,8 @@ function adviceFor(definition: EntityDefinition, section: HandlerSection, name: 
  */
 export function timerHandlerOf(definition: EntityDefinition, name: string): { handler: Handler; key: string } {
   expectId('the name of the timer', name)
-  const [handlerName = ''] = name.split(':', 1)
-  return { handler: handlerOf(definition, 'timers', handlerName), key: name.slice(handlerName.length + 1) }
+  const { handler, key } = parseTimerName(name)
+  return { handler: handlerOf(definition, 'timers', handler), key }
 }
 
 /**

@@ -1,4 +1,5 @@
-import type { Commit, EntityKey, Snapshot } from './rows.js'
+import type { Commit } from './commit.js'
+import type { EntityKey, Snapshot } from './rows.js'
 
 /** How the logs of an entity type begin, grow and end. */
 export interface LogPolicy {

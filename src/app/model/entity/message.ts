@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
+import type { Commit } from './commit.js'
 import { type EntityDefinition, isId } from './definition.js'
-import { type Commit, type EntityKey, entityName, keys, type MessageContent, type RowKey } from './rows.js'
+import { type EntityKey, entityName, keys, type MessageContent, type RowKey } from './rows.js'
 import { encode } from './values.js'
 
 /** Identifies a message among those of its sender: the commit that sent it, and its index in that commit. */

@@ -3,9 +3,11 @@
  * each snapshot, which needs no extra rows. Further messages go into overflow rows, which are written with the commit
  * that sends them, and shrink with each commit that settles one.
  */
+
+import type { Commit } from './commit.js'
 import type { AppLimits } from './limits.js'
 import type { PendingWork } from './pending-work.js'
-import { type Commit, type EntityKey, keys, type PendingMessage, type RowWrite, type Snapshot } from './rows.js'
+import { type EntityKey, keys, type PendingMessage, type RowWrite, type Snapshot } from './rows.js'
 import { encode } from './values.js'
 
 /** Small messages share a row of about this size, so that the rows of the largest commit fit into one store batch. */
@@ -17,7 +19,7 @@ export function applyWithOverflow(
   commit: Commit,
   rows: RowWrite[],
 ): void {
-  const settled = commit.settled === undefined ? undefined : pending.messages.get(commit.settled)
+  const settled = pending.settledBy(commit.cause)
   const changed = commit.sends === undefined ? [] : assignRows(commit.sends, pending, limits)
   if (settled?.overflowRow !== undefined) changed.push(settled)
   pending.apply(commit)

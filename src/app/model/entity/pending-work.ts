@@ -1,7 +1,10 @@
+import type { Cause, Commit } from './commit.js'
 import { MessageQueues } from './message-queues.js'
-import type { Commit, PendingMessage, Snapshot } from './rows.js'
+import type { PendingMessage, Snapshot } from './rows.js'
+import { fromStoredTimer, type ReadonlyTimerSet, type TimerChange, TimerSet } from './timers.js'
 
-const NONE: ReadonlyMap<string, never> = new Map<string, never>()
+const NO_TIMERS = new TimerSet()
+const NO_MESSAGES: ReadonlyMap<string, PendingMessage> = new Map()
 const NOBODY: ReadonlySet<string> = new Set()
 const NO_QUEUES = new MessageQueues()
 
@@ -17,17 +20,17 @@ export class PendingWork {
   messageBytes = 0
   inlineMessageBytes = 0
   // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
-  #timers: Map<string, number> | null = null
+  #timers: TimerSet | null = null
   #messages: Map<string, PendingMessage> | null = null
   #present: Set<string> | null = null
   #queues: MessageQueues | null = null
   #overflowRows: Map<string, PendingMessage[]> | null = null
-  /** Caches `firstTimerMs`, because an entity can have thousands of timers. Null if it must be computed again. */
-  #firstTimerMs: number | null = null
 
-  constructor(snapshot?: Snapshot) {
+  constructor(snapshot?: Pick<Snapshot, 'timers' | 'messages' | 'present' | 'wakeAt'>) {
     if (snapshot === undefined) return
-    this.apply({ timers: [...snapshot.timers], sends: [...snapshot.messages], wakeAt: snapshot.wakeAt })
+    for (const stored of snapshot.timers) this.#changeTimer({ kind: 'set', timer: fromStoredTimer(stored) })
+    for (const message of snapshot.messages) this.#addMessage(message)
+    this.wakeAt = snapshot.wakeAt
     if (snapshot.present !== undefined) this.#present = new Set(snapshot.present)
   }
 
@@ -38,14 +41,18 @@ export class PendingWork {
     return pending
   }
 
-  /** The due time of each timer, by name. */
-  get timers(): ReadonlyMap<string, number> {
-    return this.#timers ?? NONE
+  /** Whether the entity has no timer, no undelivered message and no present caller. */
+  get isEmpty(): boolean {
+    return this.timers.size === 0 && this.messages.size === 0 && this.present.size === 0
+  }
+
+  get timers(): ReadonlyTimerSet {
+    return this.#timers ?? NO_TIMERS
   }
 
   /** The undelivered messages by id, in the order in which they were sent. */
   get messages(): ReadonlyMap<string, PendingMessage> {
-    return this.#messages ?? NONE
+    return this.#messages ?? NO_MESSAGES
   }
 
   /** The callers who are present, in the order in which they connected. For each, an `onDisconnect` is pending. */
@@ -63,14 +70,9 @@ export class PendingWork {
     return this.#overflowRows?.get(rowNameOf(message)) ?? []
   }
 
-  /** The earliest due time, or Infinity if no timer is set. */
-  get firstTimerMs(): number {
-    if (this.#timers === null) return Number.POSITIVE_INFINITY
-    if (this.#firstTimerMs !== null) return this.#firstTimerMs
-    let firstMs = Number.POSITIVE_INFINITY
-    for (const dueMs of this.#timers.values()) if (dueMs < firstMs) firstMs = dueMs
-    this.#firstTimerMs = firstMs
-    return firstMs
+  /** Returns the pending message that a commit with this cause settles, if there is one. */
+  settledBy(cause: Cause): PendingMessage | undefined {
+    return cause.kind === 'settlement' ? this.#messages?.get(cause.messageId) : undefined
   }
 
   /**
@@ -81,7 +83,7 @@ export class PendingWork {
     // If the owner and all callers vanish together, the next owner must load the entity to run `onDisconnect`.
     if (this.present.size > 0) return 0
     const firstMessageMs = this.#messages?.values().next().value?.issuedAt ?? Number.POSITIVE_INFINITY
-    const firstMs = Math.min(this.firstTimerMs, firstMessageMs)
+    const firstMs = Math.min(this.timers.firstDueMs, firstMessageMs)
     return Number.isFinite(firstMs) ? firstMs - (firstMs % periodMs) : null
   }
 
@@ -97,24 +99,23 @@ export class PendingWork {
   }
 
   /** Applies the changes that a commit records. */
-  apply(commit: Partial<Commit>): void {
-    const { fired, settled, timers = [], sends = [], wakeAt, deleted } = commit
-    this.#applyPresence(commit)
-    if (fired !== undefined) this.#setTimer(fired, null)
-    if (settled !== undefined) this.#removeMessage(settled)
-    for (const [name, dueMs] of timers) this.#setTimer(name, dueMs)
+  apply({ cause, timers = [], sends = [], wakeAt, deleted }: Commit): void {
+    this.#applyCause(cause)
+    for (const change of timers) this.#changeTimer(change)
     if (deleted) {
       this.#timers = null
-      this.#firstTimerMs = null
+      this.#present = null
     }
     for (const message of sends) this.#addMessage(message)
     if (wakeAt !== undefined) this.wakeAt = wakeAt
   }
 
-  #applyPresence({ connected, disconnected, presenceCleared, deleted }: Partial<Commit>): void {
-    if (connected !== undefined) this.#present = (this.#present ?? new Set()).add(connected)
-    if (disconnected !== undefined) this.#present?.delete(disconnected)
-    if (presenceCleared || deleted) this.#present = null
+  #applyCause(cause: Cause): void {
+    if (cause.kind === 'timer') this.#changeTimer({ kind: 'cancel', name: cause.name })
+    else if (cause.kind === 'settlement') this.#removeMessage(cause.messageId)
+    else if (cause.kind === 'connect') this.#present = (this.#present ?? new Set()).add(cause.caller)
+    else if (cause.kind === 'disconnect') this.#present?.delete(cause.caller)
+    else if (cause.kind === 'presenceCleared') this.#present = null
   }
 
   #addMessage(message: PendingMessage): void {
@@ -144,12 +145,9 @@ export class PendingWork {
     }
   }
 
-  #setTimer(name: string, dueMs: number | null): void {
-    this.#timers ??= new Map()
-    if (this.#timers.get(name) === this.#firstTimerMs) this.#firstTimerMs = null
-    if (dueMs === null) return void this.#timers.delete(name)
-    this.#timers.set(name, dueMs)
-    if (this.#firstTimerMs !== null) this.#firstTimerMs = Math.min(this.#firstTimerMs, dueMs)
+  #changeTimer(change: TimerChange): void {
+    this.#timers ??= new TimerSet()
+    this.#timers.apply(change)
   }
 }
 

@@ -1,15 +1,9 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
+import type { Cause } from './commit.js'
 import type { PresenceOptions } from './types.js'
 
 type PresenceHandler = (ctx: unknown, caller: string) => unknown
-
-/** The fields of a commit that change who is present. */
-interface PresenceFields {
-  readonly connected?: string
-  readonly disconnected?: string
-  readonly presenceCleared?: true
-}
 
 /** The internal form of `PresenceOptions`. */
 export interface PresenceDefinition {
@@ -38,16 +32,17 @@ export function presenceDefinition(options: PresenceOptions<unknown, unknown>): 
   }
 }
 
-/** Returns a new set of the callers who are present once `commit` is applied, unless it deletes the entity. */
-export function presentAfter(before: ReadonlySet<string>, commit: PresenceFields): Set<string> {
-  const present = new Set(commit.presenceCleared ? [] : before)
-  if (commit.connected !== undefined) present.add(commit.connected)
-  if (commit.disconnected !== undefined) present.delete(commit.disconnected)
+/** Returns a new set of the callers who are present after a commit with this cause, unless it deletes the entity. */
+export function presentAfter(before: ReadonlySet<string>, cause: Cause): Set<string> {
+  const present = new Set(cause.kind === 'presenceCleared' ? [] : before)
+  if (cause.kind === 'connect') present.add(cause.caller)
+  if (cause.kind === 'disconnect') present.delete(cause.caller)
   return present
 }
 
-/** Returns whether anyone is present once `commit` is applied, unless it deletes the entity. */
-export function isAnyonePresentAfter(before: ReadonlySet<string>, commit: PresenceFields): boolean {
-  if (commit.presenceCleared) return false
-  return commit.connected !== undefined || before.size > (commit.disconnected === undefined ? 0 : 1)
+/** Returns whether `presentAfter` would find anyone, without copying the set. */
+export function isAnyonePresentAfter(before: ReadonlySet<string>, { kind }: Cause): boolean {
+  if (kind === 'presenceCleared') return false
+  if (kind === 'connect') return true
+  return before.size > (kind === 'disconnect' ? 1 : 0)
 }

@@ -1,10 +1,13 @@
 /** Restoring an entity: committing an earlier state of it again, from its own log or from a backup (decision 0148). */
+
 import { HoldfastError } from '../../../common/base/errors.js'
+import { needsReducers, type RestoreSource } from './commit.js'
 import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
-import { type EntityMachine, EXPIRY_TIMER, type LogTail } from './machine.js'
+import type { EntityMachine, LogTail } from './machine.js'
 import { PendingWork } from './pending-work.js'
-import { needsReducers, type RestoreSource, type Snapshot } from './rows.js'
+import type { Snapshot } from './rows.js'
+import { fromStoredTimer, type Timer, toStoredTimer } from './timers.js'
 import { decode } from './values.js'
 
 /** An entity as of one commit. It has no messages, because a deletion does not stop their delivery. */
@@ -35,7 +38,7 @@ export function imageOf(tail: LogTail): EntityImage {
   for (const delta of commits.flatMap(({ deltas }) => deltas ?? []))
     state = applyDelta(state, decode(delta), { operations: 0 })
   // A restore counts as activity, so it starts a new expiry timer.
-  const timers = [...PendingWork.after(tail).timers].filter(([name]) => name !== EXPIRY_TIMER)
+  const timers = PendingWork.after(tail).timers.setByHandlers().map(toStoredTimer)
   const { schemaVersion, backfilled = 0 } = snapshot
   return { source: { revision, timeMs }, schemaVersion, backfilled, state, timers }
 }
@@ -77,10 +80,10 @@ export function decideRestore(
   if (erasure !== null) return { status: 'conflict', reason: `${erasure}; exclude it, or pass --include-erased` }
   if (exists && !overwrite)
     return { status: 'conflict', reason: 'it exists with a different state; --overwrite replaces that' }
-  const [due] = image.timers.find(([, dueMs]) => dueMs <= nowMs) ?? []
+  const due = timersOf(image).find(({ dueMs }) => dueMs <= nowMs)
   if (due !== undefined && dueTimers === 'refuse') {
     const advice = 'pass --due-timers fire or --due-timers drop'
-    return { status: 'conflict', reason: `its timer ${due} is due, and may have fired already; ${advice}` }
+    return { status: 'conflict', reason: `its timer ${due.name} is due, and may have fired already; ${advice}` }
   }
   return { status: exists ? 'overwritten' : 'restored' }
 }
@@ -92,7 +95,12 @@ function describeErasure(target: RestoreTarget, { revision, timeMs }: RestoreSou
   return 'it may have been erased, because its log no longer has this state, and its type has had an erasure since'
 }
 
-function hasSameTimers({ pending }: RestoreTarget, { timers }: EntityImage): boolean {
-  const names = [...pending.timers.keys()].filter((name) => name !== EXPIRY_TIMER)
-  return names.length === timers.length && timers.every(([name, dueMs]) => pending.timers.get(name) === dueMs)
+function hasSameTimers({ pending }: RestoreTarget, image: EntityImage): boolean {
+  const timers = timersOf(image)
+  const isPending = ({ name, dueMs }: Timer) => pending.timers.dueMsOf(name) === dueMs
+  return pending.timers.setByHandlers().length === timers.length && timers.every(isPending)
+}
+
+export function timersOf(image: EntityImage): Timer[] {
+  return image.timers.map(fromStoredTimer)
 }

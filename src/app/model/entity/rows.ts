@@ -8,7 +8,7 @@
  * |---|---|
  * | `[S]` | `ShardRecord` |
  * | `[S, id]` | `Suspension`, while the entity is suspended or has quarantined inputs |
- * | `[S, id, -revision]` | `Commit`; negated, so that a scan returns the newest first |
+ * | `[S, id, -revision]` | `StoredCommit`; negated, so that a scan returns the newest first |
  * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
  * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
  * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
@@ -57,13 +57,15 @@
  *
  * The tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
  */
+
 import { APP_KEY_TAG, appKeys } from '../../../common/base/app-keys.js'
 import { utf8FromText } from '../../../common/base/text.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
+import type { RestoreSource } from './commit.js'
 import type { EntityCategory } from './definition.js'
 import type { Backfill, Field } from './fields.js'
 import type { IndexProgress } from './indexes/progress.js'
-import type { Outcome } from './outcome.js'
+import type { StoredTimer } from './timers.js'
 import type { Message } from './types.js'
 import { encode } from './values.js'
 
@@ -134,8 +136,6 @@ export interface ShardRecord extends StoredShardSummary {
   readonly overrunConsumers?: unknown
 }
 
-export type StoredEvent = readonly [name: string, data?: unknown]
-
 /** A message in an entity's outbox. It stays there from the commit that sends it until the commit that settles it. */
 export interface PendingMessage extends Message {
   /** Has the form `type/id#revision.position`. The receiver uses it as the call id, to deduplicate deliveries. */
@@ -160,98 +160,13 @@ export interface PendingMessage extends Message {
 /** The part of a message that its sender chooses. */
 export type MessageContent = Message & Pick<PendingMessage, 'isResent' | 'receipt' | 'node'>
 
-/** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
-export interface Commit {
-  /** Cluster time in milliseconds. Never earlier than the previous commit, or than the call's `issuedAt`. */
-  timeMs: number
-  call?: {
-    readonly id: string
-    readonly name: string
-    readonly caller: string | null
-    /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
-    readonly argsHash?: string
-  }
-  /** The W3C trace context of this step, if it is traced. Its messages continue that trace. */
-  traceparent?: string
-  /** The outcome of `call`. */
-  outcome?: Outcome
-  /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */
-  fired?: string
-  /** Marks the commit of a tick. */
-  ticked?: true
-  /** The id of a message whose receiver has responded. It is no longer pending. */
-  settled?: string
-  /** An operator has discarded the `settled` message, so its receiver has not responded. */
-  isDiscarded?: true
-  /** The caller that has become present. `disconnected` names one that no longer is. */
-  connected?: string
-  disconnected?: string
-  /** Nobody is present any more, because a deploy has removed `presence`. No handler has run. */
-  presenceCleared?: true
-  events?: StoredEvent[]
-  /**
-   * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that
-   * instead. Built-in types store no deltas, so their events are replayed.
-   */
-  deltas?: Uint8Array[] | null
-  timers?: (readonly [name: string, dueMs: number | null])[]
-  sends?: PendingMessage[]
-  /** The new time of the entity's timer index entry. Null means that the entry was deleted. */
-  wakeAt?: number | null
-  /** Marks the first commit of a run, which has no snapshot because the state before it is `{}`. See run-format.ts. */
-  runFormat?: number
-  /** Marks the first commit of a log that does not start at revision 1. See `purgedRevision`. */
-  isFirst?: true
-  /** The commit deletes the entity's state, timers and present callers. It always has a snapshot, and `events`, which may be empty. */
-  deleted?: true
-  /** An operator has rebuilt the state from the events. The commit always has a snapshot. */
-  rebuilt?: true
-  /** The commit has no events, but creates or replaces the state of an entity. */
-  setsState?: true
-  /** The content of this commit and of all earlier ones is gone. It has a snapshot, and no other field but `timeMs`. */
-  erased?: ErasedCalls & {
-    /** The store version that the row had before it was overwritten. Consumers compare it with their position. */
-    readonly version: number
-  }
-  /** An operator has brought back an earlier state and its timers. The commit always has a snapshot, and empty `events`. */
-  restored?: RestoreSource
-}
-
-/** The commit whose state a restore has copied. */
-export interface RestoreSource {
-  readonly revision: number
-  readonly timeMs: number
-}
-
-/** Returns whether a commit matters to consumers. Shards count such commits, from which consumers compute their lag. */
-export function isChange({ events, setsState }: Commit): boolean {
-  return events !== undefined || setsState === true
-}
-
-/** Lets an entity whose history is gone tell a delayed call from a repeated one. */
-export interface ErasedCalls {
-  /** The `hash` of the id of each erased call whose commit was later than `afterMs`. */
-  readonly calls: readonly number[]
-  readonly afterMs: number
-}
-
-/** Returns whether the effect of a commit on the state can be found only by running reducers. */
-export function needsReducers({ events = [], deltas }: Commit): boolean {
-  return events.length > 0 && deltas === undefined
-}
-
-/** Returns whether a commit is the first that its log ever had. */
-export function startsLog(revision: number, { isFirst }: Commit): boolean {
-  return revision === 1 || isFirst === true
-}
-
 /** The state and pending work of an entity as of one commit. */
 export interface Snapshot {
   /** The version that `state` has. It is 1 without a state, so that every version can load the entity. */
   readonly schemaVersion: number
   /** Stored as null while the entity does not exist. */
   readonly state: unknown
-  readonly timers: readonly (readonly [name: string, dueMs: number])[]
+  readonly timers: readonly StoredTimer[]
   readonly messages: readonly PendingMessage[]
   /** The callers who are present, if there are any. */
   readonly present?: readonly string[]
@@ -304,7 +219,7 @@ export interface QuarantinedInput {
   readonly hash: string
 }
 
-/** A message that did not succeed, and that no `onRejected` has handled. See `EntityMachine.settleMessage`. */
+/** A message that did not succeed, and that no `onRejected` has handled. See settlement.ts. */
 export interface DeadLetterMessage {
   readonly message: PendingMessage
   /** See `DeadLetter`. */
@@ -470,6 +385,11 @@ export function hash(text: string): number {
 
 /** The value of index rows. */
 export const NO_VALUE = encode(null)
+
+/** Returns the write that adds an entity to its shard's index of existing entities, or removes it. */
+export function existenceRow({ shard, id }: EntityKey, exists: boolean): RowWrite {
+  return { key: keys.index(shard, 'all', id), value: exists ? NO_VALUE : null, dedupKey: `all ${id}` }
+}
 
 /** Returns the write that stores an encoded checkpoint, or deletes it. */
 export function checkpointRow({ shard, id }: EntityKey, value: Uint8Array | null): RowWrite {

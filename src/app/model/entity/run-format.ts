@@ -1,6 +1,8 @@
 /** Every run stores the version of its format, in its first commit and in each snapshot (decision 0118). */
+
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { Commit, EntityKey, Snapshot } from './rows.js'
+import type { Commit, StoredCommit } from './commit.js'
+import type { EntityKey, Snapshot } from './rows.js'
 import { entityName } from './rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
@@ -21,7 +23,7 @@ export class RunFormatError extends HoldfastError {
 }
 
 /** Returns the format of a run if this is its first commit. */
-export function runFormatOf(commit: Commit): number | undefined {
+export function runFormatOf(commit: Commit | StoredCommit): number | undefined {
   return 'isOrigin' in commit ? UNMARKED_FORMAT : commit.runFormat
 }
 

@@ -1,6 +1,6 @@
-import type { Listing } from './definition.js'
 import { readinessWrites } from './indexes/rows.js'
 import type { AppLimits } from './limits.js'
+import type { Listing } from './listing.js'
 import {
   keys,
   NO_VALUE,

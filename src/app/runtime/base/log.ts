@@ -4,10 +4,10 @@ import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
+import { type Commit, decodeCommit } from '../../model/entity/commit.js'
 import type { LogTail } from '../../model/entity/machine.js'
 import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import {
-  type Commit,
   type EntityKey,
   entityName,
   keys,
@@ -121,7 +121,7 @@ export async function tailOfRows(entity: EntityKey, rows: AsyncIterable<LogRow>)
       suspension = { ...stored, untilMs: versionMs(row.version as Version) + ttlMs }
       continue
     }
-    if (row.rowType === 'commit') commits.push(decode(row.bytes))
+    if (row.rowType === 'commit') commits.push(decodeCommit(row.bytes))
     revision ||= row.revision
     if (row.revision !== revision - commits.length + 1) {
       throw new HoldfastError('DATA_LOSS', `the log of ${entityName(entity)} has a gap at commit ${row.revision}`)

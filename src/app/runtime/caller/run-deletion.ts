@@ -1,7 +1,9 @@
 /** The caller's side of `Run.delete` (decision 0142). */
+
+import type { StoredCommit } from '../../model/entity/commit.js'
 import { EntityMachine, type LogTail } from '../../model/entity/machine.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { type Commit, type EntityKey, entityName, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import { type EntityKey, entityName, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
 import { RUN_FORMAT } from '../../model/entity/run-format.js'
 import { decode } from '../../model/entity/values.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
@@ -87,7 +89,7 @@ class TreeDeletion {
     let oldestRevision = 0
     for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, tail.revision)) {
       oldestRevision = revision
-      const { sends = [] } = rowType === 'commit' ? decode<Commit>(bytes) : {}
+      const { sends = [] } = rowType === 'commit' ? decode<StoredCommit>(bytes) : {}
       for (const { type, to } of sends.filter(({ name }) => name === 'startChild')) {
         if (!directory.entityTypes.has(type)) await directory.refresh()
         const row = directory.entityTypes.get(type)

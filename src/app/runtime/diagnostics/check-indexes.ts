@@ -74,7 +74,7 @@ export class IndexCheck {
     const { catalog, report, type } = this.#deps
     for (const index of catalog.indexes) {
       if (!isCurrentIndex(catalog, index) || !isCompleteFor(id, progress, index)) continue
-      const [expected] = new EntryCache(checked).entriesOf([index])
+      const [expected] = new EntryCache({ value: checked.state }).entriesOf([index])
       if (isEqualValue(expected, recorded?.get(index.id) ?? NO_ENTRIES)) continue
       const cause = "the hosts' migrations are different, or not deterministic"
       if (checked.isMigrated)

@@ -1,3 +1,5 @@
+import type { Commit } from '../../model/entity/commit.js'
+import { fromStoredCommit, type LoggedCall, needsReducers, type StoredCommit } from '../../model/entity/commit.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { applyDelta } from '../../model/entity/delta/format.js'
 import { findDifference, isEqualValue } from '../../model/entity/equality.js'
@@ -6,9 +8,9 @@ import { EntityMachine } from '../../model/entity/machine.js'
 import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { PendingWork } from '../../model/entity/pending-work.js'
-import type { Commit, EntityKey, PendingMessage, Snapshot } from '../../model/entity/rows.js'
-import { needsReducers } from '../../model/entity/rows.js'
+import type { EntityKey, PendingMessage, Snapshot } from '../../model/entity/rows.js'
 import { emptySnapshotBefore } from '../../model/entity/run-format.js'
+import { toStoredTimer } from '../../model/entity/timers.js'
 import { decode } from '../../model/entity/values.js'
 import { hasRecord } from '../owner/idempotency.js'
 
@@ -63,33 +65,22 @@ export class LogCheck {
     this.#nextSnapshot = { revision, snapshot }
   }
 
-  addCommit(revision: number, commit: Commit): void {
-    const { timeMs, call, outcome = {}, fired, settled, connected, disconnected } = commit
+  addCommit(revision: number, stored: StoredCommit): void {
+    const commit = fromStoredCommit(stored)
+    const { timeMs, cause } = commit
     const report = (problem: string) => this.#report(`commit ${revision} ${problem}`)
     if (this.revision > 0 && revision !== this.revision + 1) report(`follows commit ${this.revision}`)
     if (timeMs < this.#timeMs) report('has an earlier time than the one before it')
-    if (call !== undefined && hasRecord(call)) {
-      if (commit.timeMs >= (this.#keyExpiries.get(call.id) ?? 0)) this.calls.delete(call.id)
-      this.#keyExpiries.set(call.id, commit.timeMs + appLimits.idempotencyRecordMs)
+    if (cause.kind === 'call') this.#addCall(revision, cause.call, commit)
+    if (cause.kind === 'erasure') {
+      // Earlier rows are about to be deleted, and cannot be replayed across this commit.
+      this.pending = null
+      this.#snapshot = null
     }
-    if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
-    if (call !== undefined) this.calls.set(call.id, revision)
-    if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)
-    // Earlier rows are about to be deleted, and cannot be replayed across this commit.
-    if (commit.erased) [this.pending, this.#snapshot] = [null, null]
     const origin = emptySnapshotBefore(commit)
     if (origin !== null) this.#compare(origin, commit)
     if (this.pending !== null) {
-      const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
-      if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
-      if (settled !== undefined && !this.pending.messages.has(settled)) {
-        if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
-        else report(`settles the message ${settled}, which was not pending`)
-      }
-      if (connected !== undefined && this.pending.present.has(connected))
-        report(`connects ${connected}, who was already present`)
-      if (disconnected !== undefined && !this.pending.present.has(disconnected))
-        report(`disconnects ${disconnected}, who was not present`)
+      this.#checkCause(commit, this.pending, report)
       this.pending.apply(commit)
       this.#commits.push(commit)
     }
@@ -100,6 +91,31 @@ export class LogCheck {
     this.#nextSnapshot = null
   }
 
+  #addCall(revision: number, call: LoggedCall, { timeMs, outcome = {} }: Commit): void {
+    if (hasRecord(call)) {
+      if (timeMs >= (this.#keyExpiries.get(call.id) ?? 0)) this.calls.delete(call.id)
+      this.#keyExpiries.set(call.id, timeMs + appLimits.idempotencyRecordMs)
+    }
+    if (this.calls.has(call.id))
+      this.#report(`commit ${revision} repeats the call of commit ${this.calls.get(call.id)}`)
+    this.calls.set(call.id, revision)
+    if ('rejected' in outcome || 'failed' in outcome) this.rejected.add(call.id)
+  }
+
+  /** Checks that the work which was pending before a commit allows for its cause. */
+  #checkCause({ cause, timeMs }: Commit, pending: PendingWork, report: (problem: string) => void): void {
+    if (cause.kind === 'timer' && timeMs < pending.timers.dueMsOf(cause.name))
+      report(`fires the timer ${cause.name}, which was not due`)
+    if (cause.kind === 'settlement' && !pending.messages.has(cause.messageId)) {
+      if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
+      else report(`settles the message ${cause.messageId}, which was not pending`)
+    }
+    if (cause.kind === 'connect' && pending.present.has(cause.caller))
+      report(`connects ${cause.caller}, who was already present`)
+    if (cause.kind === 'disconnect' && !pending.present.has(cause.caller))
+      report(`disconnects ${cause.caller}, who was not present`)
+  }
+
   /** Compares the messages in the entity's overflow rows with the log, and completes `pending`. Call it last. */
   addOverflow(stored: readonly PendingMessage[]): void {
     if (this.pending === null) return
@@ -108,9 +124,12 @@ export class LogCheck {
     const older = sorted.splice(0, this.#olderOverflowCount)
     if (older.length < this.#olderOverflowCount || !isEqualValue(sorted, this.#loggedOverflow()))
       this.#report('the overflow rows of its outbox differ from the messages found by replaying the log')
-    this.pending = new PendingWork()
-    this.pending.apply({ timers: [...timers], sends: inSendOrder([...older, ...messages.values()]), wakeAt })
-    for (const connected of present) this.pending.apply({ connected })
+    this.pending = new PendingWork({
+      timers: Array.from(timers, toStoredTimer),
+      messages: inSendOrder([...older, ...messages.values()]),
+      present: [...present],
+      wakeAt,
+    })
   }
 
   #loggedOverflow(): PendingMessage[] {
@@ -153,7 +172,7 @@ export class LogCheck {
     if (this.#nextSnapshot !== null) this.#report(`snapshot ${this.#nextSnapshot.revision} has no commit`)
   }
 
-  #compare(snapshot: Snapshot, { deltas, rebuilt }: Commit): void {
+  #compare(snapshot: Snapshot, { deltas, cause }: Commit): void {
     const { overflowCount = 0 } = snapshot
     const overflow = this.#loggedOverflow()
     if (this.pending === null) this.#olderOverflowCount = overflowCount
@@ -161,7 +180,7 @@ export class LogCheck {
       this.#report(`snapshot ${this.revision}: the number of messages in overflow rows differs from that in the log`)
     const pending = new PendingWork({ ...snapshot, messages: inSendOrder([...snapshot.messages, ...overflow]) })
     const comparable = ({ timers, messages, present, wakeAt }: PendingWork) => [
-      Object.fromEntries(timers),
+      Object.fromEntries(Array.from(timers, (timer) => [timer.name, timer])),
       [...messages.values()],
       [...present],
       wakeAt,
@@ -170,7 +189,7 @@ export class LogCheck {
       this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
     // Only its snapshot records the result of a creation, a deletion, a migration, a rebuild or a very large change.
-    const isReplayable = this.exists && snapshot.createdRevision !== null && deltas !== null && !rebuilt
+    const isReplayable = this.exists && snapshot.createdRevision !== null && deltas !== null && cause.kind !== 'rebuild'
     const isCurrent = [this.#snapshot, snapshot].every(
       (each) => each?.schemaVersion === this.#definition?.schemaVersion,
     )
@@ -178,8 +197,8 @@ export class LogCheck {
     const state = isReplayable && isCurrent && !isBackfilled ? this.#replay()?.state : undefined
     const difference = state === undefined ? null : findDifference(state, snapshot.state)
     if (difference !== null) {
-      const cause = 'the state was changed outside a reducer'
-      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${cause}`)
+      const reason = 'the state was changed outside a reducer'
+      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${reason}`)
     }
     this.pending = pending
     this.#snapshot = snapshot

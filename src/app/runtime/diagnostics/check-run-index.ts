@@ -1,4 +1,4 @@
-import type { Listing } from '../../model/entity/definition.js'
+import type { Listing } from '../../model/entity/listing.js'
 import type { ShardRecord } from '../../model/entity/rows.js'
 import {
   busyIndexEntry,

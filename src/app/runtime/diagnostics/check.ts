@@ -2,6 +2,7 @@ import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, notFound } from '../../../common/base/arguments.js'
 import type { AppDefinitions } from '../../model/app-types.js'
+import type { StoredCommit } from '../../model/entity/commit.js'
 import {
   DEFINITION_OPTION_TYPES,
   definitionsIn,
@@ -13,7 +14,6 @@ import type { Entries } from '../../model/entity/indexes/entries.js'
 import { INDEX_TAG } from '../../model/entity/indexes/rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
-  type Commit,
   type DeadLetterMessage,
   type EntityFailure,
   entityName,
@@ -28,6 +28,7 @@ import {
   shardOfRow,
 } from '../../model/entity/rows.js'
 import { RUN_FORMAT, RunFormatError, runFormatOf } from '../../model/entity/run-format.js'
+import type { Timer } from '../../model/entity/timers.js'
 import type { Message } from '../../model/entity/types.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
@@ -254,8 +255,8 @@ class ShardCheck {
     }
   }
 
-  #checkTimers(id: string, timers: Iterable<[name: string, dueMs: number]>): void {
-    const [name] = [...timers].find(([each, dueMs]) => this.#isStuck(id, 'timer', each, dueMs)) ?? []
+  #checkTimers(id: string, timers: Iterable<Timer>): void {
+    const name = [...timers].find((timer) => this.#isStuck(id, 'timer', timer.name, timer.dueMs))?.name
     if (name === undefined) return
     const cause = this.#errorOf(id, 'timer', name) ?? 'its handler fails, or no host runs the entity'
     this.#report('warnings', id, `the ${timerLabel(name)} is overdue: ${cause}`)
@@ -300,14 +301,14 @@ class ShardCheck {
     const { definition, result } = this.#context
     if (this.#inOtherFormat.has(id)) return
     if (definition?.category === 'workflow') {
-      const format = state === undefined ? runFormatOf(value as Commit) : (value as Snapshot).schemaVersion
+      const format = state === undefined ? runFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
       if (format !== undefined && format !== RUN_FORMAT) return this.#skipRun(id, format)
     }
     this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))
     this.#newestVersion = Math.max(this.#newestVersion, version)
     if (state !== undefined) return this.#log.addSnapshot(-(negatedRevision as number), value as Snapshot)
     result.commits++
-    this.#log.addCommit(-(negatedRevision as number), value as Commit)
+    this.#log.addCommit(-(negatedRevision as number), value as StoredCommit)
   }
 
   #skipRun(id: string, format: number): void {

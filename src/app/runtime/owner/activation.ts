@@ -10,13 +10,13 @@ import {
   ReceiverFullError,
   type SendGate,
   type Step,
-  withoutState,
 } from '../../model/entity/machine.js'
 import type { Receiver } from '../../model/entity/message-queues.js'
 import { messageOf, type Outcome, RejectedError } from '../../model/entity/outcome.js'
 import type { PresenceChange } from '../../model/entity/presence.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../model/entity/receipts.js'
 import { RecentCalls } from '../../model/entity/recent-calls.js'
+import { discardMessage, replaceState, resendMessage, withoutState } from '../../model/entity/repairs.js'
 import {
   type DeadLetterMessage,
   type EntityKey,
@@ -28,6 +28,7 @@ import {
   type Suspension,
   suspensionRows,
 } from '../../model/entity/rows.js'
+import { PRESENCE_TIMER, parseTimerName, TICK_TIMER } from '../../model/entity/timers.js'
 import { decodeArguments, encode, encodeChecked } from '../../model/entity/values.js'
 import {
   inputOf,
@@ -86,8 +87,6 @@ import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
 import { DurableViews } from './watch/durable-views.js'
 import { EventWatchers } from './watch/events.js'
 
-/** The name under which backpressure treats the tick as a timer. No timer of the user starts with a colon. */
-const TICK_TIMER = ':tick'
 /** While a log search is running, recent call ids are rotated only once in this many sweeps. */
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
@@ -394,8 +393,7 @@ export class Activation implements ActiveEntity {
   changePresence(change: PresenceChange, onError: (error: HoldfastError) => void): boolean {
     const machine = this.#machine!
     const invocation = { handler: `the ${change.handler} handler`, input: change.caller }
-    // No timer of the user starts with a colon.
-    const gate = this.#backpressure?.gateForTimer(machine, ':presence')
+    const gate = this.#backpressure?.gateForTimer(machine, PRESENCE_TIMER)
     const takeStep = () => machine.withGate(gate, () => machine.changePresence(change, this.shard.nowMs()))
     return this.#unlessFull(machine, () => this.#tryStep(machine, takeStep, invocation, onError)) === true
   }
@@ -423,7 +421,7 @@ export class Activation implements ActiveEntity {
     if (machine === null) return this.#loadFailure!
     if (isFull(machine, message)) return outboxFull(machine, message)
     try {
-      const step = this.runUserCode(() => machine.resendMessage(message, this.shard.nowMs()))
+      const step = this.runUserCode(() => resendMessage(machine, message, this.shard.nowMs()))
       step.rows.push(deletion)
       this.#record(machine, step)
       return null
@@ -588,21 +586,21 @@ export class Activation implements ActiveEntity {
   /** Fires the timers that are due. Returns when to try next, or Infinity if a commit will cause the next attempt. */
   #fireDueTimers(machine: EntityMachine, nowMs: number): number {
     const { pending } = machine
-    if (pending.firstTimerMs > nowMs) {
+    if (pending.timers.firstDueMs > nowMs) {
       this.#timerRetries = null
-      return pending.firstTimerMs
+      return pending.timers.firstDueMs
     }
     // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
     if (this.#lastTimerRevision > this.committed) return Number.POSITIVE_INFINITY
     // A timer that waits for a receiver holds up no other. The commit that settles a message brings the entity back here.
     const readyAtMs = (name: string) => this.#backpressure?.timerReadyAtMs(machine, name) ?? 0
     const scheduled = this.#timerRetries?.schedule(pending, nowMs) ?? [...pending.timers]
-    const timers = scheduled.map(([name, atMs]) => [name, Math.max(atMs, readyAtMs(name))] as const)
+    const timers = scheduled.map(({ name, dueMs }) => [name, Math.max(dueMs, readyAtMs(name))] as const)
     const due = timers.filter(([, atMs]) => atMs <= nowMs).sort(([, a], [, b]) => a - b)
     if (due.length === 0) return timers.reduce((min, [, atMs]) => Math.min(min, atMs), Number.POSITIVE_INFINITY)
     const retryAtMs = (failures: number) => nowMs + backoffMs(this.shard.host.ports.random, failures, HANDLER_BACKOFF)
     for (const [name] of due.slice(0, TIMERS_PER_BATCH_MAX)) {
-      const dueMs = pending.timers.get(name) ?? Number.POSITIVE_INFINITY
+      const dueMs = pending.timers.dueMsOf(name)
       if (dueMs > nowMs || readyAtMs(name) > nowMs) continue
       const postpone = (error: HoldfastError) => {
         // Stay in memory, because an eviction would reset the backoff and hide the timer from the metrics.
@@ -611,7 +609,11 @@ export class Activation implements ActiveEntity {
         this.#timerRetries.onFailure(name, dueMs, retryAtMs)
         this.shard.failures.onTimerFailed(this.key.id, name, dueMs, error)
       }
-      const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name, isScheduled: true } as const
+      const invocation = {
+        handler: `the timer ${parseTimerName(name).handler}`,
+        input: name,
+        isScheduled: true,
+      } as const
       const gate = this.#backpressure?.gateForTimer(machine, name)
       const fire = () => machine.withGate(gate, () => machine.fireTimer(name, nowMs))
       const hasFired = this.#unlessFull(machine, () => this.#tryStep(machine, fire, invocation, postpone))
@@ -690,7 +692,8 @@ export class Activation implements ActiveEntity {
     if (this.#recent === null) {
       const commits = tail?.commits ?? []
       this.#recent = new RecentCalls({ revision: this.committed - commits.length, timeMs: snapshotAt })
-      for (const { call } of commits) if (call !== undefined && !hasRecord(call)) this.#recent.add(call.id)
+      for (const { cause } of commits)
+        if (cause.kind === 'call' && !hasRecord(cause.call)) this.#recent.add(cause.call.id)
     } else {
       const step = this.#machine.maybeCatchUpSnapshot(this.shard.nowMs())
       if (step !== null) this.#record(this.#machine, step)
@@ -763,7 +766,7 @@ export class Activation implements ActiveEntity {
     const done = ({ tail, state }: { tail: LogTail; state: unknown }) => {
       try {
         const machine = this.#machineAt(withoutState(tail))
-        const step = machine.replaceState(state, shard.nowMs())
+        const step = replaceState(machine, state, shard.nowMs())
         const reply = { revision: dryRun ? tail.revision : step.revision, state }
         const outcome = encodeChecked('the state', { reply }, limits)
         if (!dryRun) this.#record(machine, step)
@@ -819,7 +822,7 @@ export class Activation implements ActiveEntity {
     for (const message of messages)
       this.#record(
         machine,
-        this.runUserCode(() => machine.discardMessage(message, this.shard.nowMs())),
+        this.runUserCode(() => discardMessage(machine, message, this.shard.nowMs())),
       )
     this.#outbox?.prune(machine.pending)
     const outcomes = [encode({ reply: messages.length })]

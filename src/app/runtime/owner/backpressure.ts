@@ -2,6 +2,7 @@ import { BoundedSet } from '../../../common/base/bounded.js'
 import type { Call, EntityMachine, SendGate } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
 import { entityName } from '../../model/entity/rows.js'
+import { parseTimerName } from '../../model/entity/timers.js'
 import { type Failure, failure } from '../base/messages.js'
 
 /** How long a refusal postpones log trimming. The sender retries much sooner, and each refusal renews the hold. */
@@ -97,5 +98,5 @@ function describeBacklog(queues: EntityMachine['pending']['queues'], receiver: R
 }
 
 function timerHandlerOf(timer: string): string {
-  return `timer ${timer.split(':', 1)[0]}`
+  return `timer ${parseTimerName(timer).handler}`
 }

@@ -1,5 +1,6 @@
+import { isChange } from '../../model/entity/commit.js'
 import type { Step } from '../../model/entity/machine.js'
-import { isChange, type RowWrite } from '../../model/entity/rows.js'
+import type { RowWrite } from '../../model/entity/rows.js'
 import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard-summary.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Fence } from './fence.js'

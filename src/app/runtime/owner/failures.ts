@@ -143,7 +143,7 @@ function isPending(
 ): boolean {
   if (kind === 'tick') return present.size > 0
   if (kind === 'presence') return true
-  if (kind === 'timer') return timers.get(subject) === since
+  if (kind === 'timer') return timers.dueMsOf(subject) === since
   return kind === 'outbox' && messages.has(messageId!)
 }
 

@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../client/types.js'
+import { assert } from '../../../common/base/assert.js'
+import type { Commit } from '../../model/entity/commit.js'
 import { INTERNAL_CALLER } from '../../model/entity/definition.js'
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
-import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
+import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
 import { decodeArguments, encode } from '../../model/entity/values.js'
 import type { RunOptions } from '../../model/workflow/api/types.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
@@ -31,10 +33,11 @@ export function recordKey({ shard, id }: EntityKey, callId: string): RowKey {
 /** Returns the idempotency record of a commit's call, and the entry that tells the log cleaner when to delete it. */
 export function recordRows(
   { key: entity, limits }: EntityMachine,
-  { call, timeMs }: Commit,
+  { cause, timeMs }: Commit,
   outcome: Uint8Array,
 ): RowWrite[] {
-  const { id, argsHash } = call!
+  assert(cause.kind === 'call', 'only a call has an idempotency record')
+  const { id, argsHash } = cause.call
   return [
     { key: recordKey(entity, id), value: encode({ outcome, argsHash } satisfies EarlierCall) },
     { key: keys.index(entity.shard, 'retention', timeMs + limits.idempotencyRecordMs, entity.id, id), value: NO_VALUE },

@@ -10,6 +10,7 @@
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
+import { needsExpiryTimer } from '../../model/entity/expiry.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/retention.js'
 import { type EntityKey, keys, type RowKey, type ShardKey, type StoredShardSummary } from '../../model/entity/rows.js'
@@ -84,7 +85,8 @@ export function needsExpiryBackfill(
  */
 async function backfillExpiry(shard: CleanedShard): Promise<void> {
   for await (const activation of allEntities(shard)) {
-    if (activation.machine?.needsExpiryTimer(shard.nowMs())) activation.step(() => {})
+    const { machine } = activation
+    if (machine !== null && needsExpiryTimer(machine, shard.nowMs())) activation.step(() => {})
   }
   if (shard.phase !== 'owned') return
   shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs

@@ -1,9 +1,10 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { StoredCommit } from '../../model/entity/commit.js'
 import { protectBuiltIns } from '../../model/entity/isolation/built-ins.js'
 import type { EntityMachine, LogTail } from '../../model/entity/machine.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import { type Commit, type EntityKey, entityName } from '../../model/entity/rows.js'
+import { type EntityKey, entityName } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
 import { readTail, rowsOldestFirst, trimmedError } from '../base/log.js'
 import type { AppPorts } from '../base/ports.js'
@@ -39,7 +40,7 @@ export async function rebuildState(deps: RebuildDeps, tail: LogTail, after: numb
   let next = from === null ? createdRevision : from + 1
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, { after: next - 1, upTo: tail.revision })) {
     if (rowType !== 'commit') continue
-    const { events = [], erased } = decode<Commit>(bytes)
+    const { events = [], erased } = decode<StoredCommit>(bytes)
     if (revision !== next || erased) throw historyGoneError(key, revision)
     next++
     for (const event of events) {

@@ -2,8 +2,15 @@ import type { Holdfast } from '../../../client/types.js'
 import { isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isId } from '../../model/entity/definition.js'
-import { type EntityMachine, type LogTail, type Step, withoutState } from '../../model/entity/machine.js'
-import { decideRestore, type EntityImage, type RestoreOutcome, tailOfImage } from '../../model/entity/restore.js'
+import type { EntityMachine, LogTail, Step } from '../../model/entity/machine.js'
+import { restoreState, withoutState } from '../../model/entity/repairs.js'
+import {
+  decideRestore,
+  type EntityImage,
+  type RestoreOutcome,
+  tailOfImage,
+  timersOf,
+} from '../../model/entity/restore.js'
 import type { EntityKey } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
 import { readEntity, rowsOldestFirst } from '../base/log.js'
@@ -84,9 +91,9 @@ export function restoreImage(
   const outcome = decideRestore(target, image, request, nowMs)
   if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
 
-  const timers = image.timers.filter(([, dueMs]) => dueMs > nowMs || request.dueTimers === 'fire')
+  const timers = timersOf(image).filter(({ dueMs }) => dueMs > nowMs || request.dueTimers === 'fire')
   // A dry run builds the step too, to find out whether it can be stored.
-  const step = machine.restore({ ...image, timers }, nowMs)
+  const step = restoreState(machine, { ...image, timers }, nowMs)
   if (!request.dryRun) deps.record(machine, step)
   return outcome
 }

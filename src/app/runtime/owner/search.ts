@@ -1,8 +1,9 @@
+import type { StoredCommit } from '../../model/entity/commit.js'
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { receiptKey } from '../../model/entity/receipts.js'
 import type { RecentCalls } from '../../model/entity/recent-calls.js'
-import { type Commit, type EntityKey, entityName, hash } from '../../model/entity/rows.js'
+import { type EntityKey, entityName, hash } from '../../model/entity/rows.js'
 import { decode, encode } from '../../model/entity/values.js'
 import { rowsNewestFirst } from '../base/log.js'
 import { IDEMPOTENT_CALL_PREFIX, type Respond } from '../base/messages.js'
@@ -83,7 +84,7 @@ async function searchLog(
   let oldest = { revision: upTo + 1, timeMs: Number.POSITIVE_INFINITY }
   for await (const { rowType: type, revision, bytes } of rowsNewestFirst(db, entity, upTo)) {
     if (type !== 'commit') continue
-    const { timeMs, call, outcome, isFirst, erased } = decode<Commit>(bytes)
+    const { timeMs, call, outcome, isFirst, erased } = decode<StoredCommit>(bytes)
     if (erased !== undefined) {
       erasedCalls = new Set(erased.calls)
       oldest = { revision: revision + 1, timeMs: erased.afterMs }

@@ -1,4 +1,5 @@
 import type { PendingWork } from '../../model/entity/pending-work.js'
+import type { Timer } from '../../model/entity/timers.js'
 
 /** The backoff before retrying a failed timer handler, tick or driver step. */
 export const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
@@ -17,7 +18,7 @@ export class TimerRetries {
 
   /** Returns how many of the pending timers have failed. */
   countIn({ timers }: PendingWork): number {
-    return [...this.#retries].filter(([name, { dueMs }]) => timers.get(name) === dueMs).length
+    return [...this.#retries].filter(([name, { dueMs }]) => timers.dueMsOf(name) === dueMs).length
   }
 
   onFailure(name: string, dueMs: number, retryAtMs: (earlierFailures: number) => number): void {
@@ -27,13 +28,16 @@ export class TimerRetries {
   }
 
   /**
-   * Returns the time at which each pending timer may fire. None may fire right after a failure: each failure can cost a
+   * Returns the pending timers, each with the time at which it may fire. None may fire right after a failure: each failure can cost a
    * reload, so a series of them would starve calls and messages.
    */
-  schedule({ timers }: PendingWork, nowMs: number): [name: string, atMs: number][] {
-    for (const [name, { dueMs }] of this.#retries) if (timers.get(name) !== dueMs) this.#retries.delete(name)
+  schedule({ timers }: PendingWork, nowMs: number): Timer[] {
+    for (const [name, { dueMs }] of this.#retries) if (timers.dueMsOf(name) !== dueMs) this.#retries.delete(name)
     const earliestMs = this.#hasJustFailed ? nowMs + 1 : 0
     this.#hasJustFailed = false
-    return Array.from(timers, ([name, dueMs]) => [name, Math.max(earliestMs, this.#retries.get(name)?.atMs ?? dueMs)])
+    return Array.from(timers, (timer) => {
+      const atMs = this.#retries.get(timer.name)?.atMs ?? timer.dueMs
+      return { ...timer, dueMs: Math.max(earliestMs, atMs) }
+    })
   }
 }

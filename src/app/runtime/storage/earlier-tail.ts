@@ -1,8 +1,9 @@
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { StoredCommit } from '../../model/entity/commit.js'
 import type { LogTail } from '../../model/entity/machine.js'
-import { type Commit, type EntityKey, entityName } from '../../model/entity/rows.js'
+import { type EntityKey, entityName } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
 import { entityExists, readTail, rowsNewestFirst, trimmedError } from '../base/log.js'
 
@@ -28,6 +29,6 @@ export async function readEarlierTail(db: Holdfast, entity: EntityKey, revision:
 
 async function lastDeletionOf(db: Holdfast, entity: EntityKey): Promise<number> {
   for await (const { rowType, revision, bytes } of rowsNewestFirst(db, entity))
-    if (rowType === 'commit' && decode<Commit>(bytes).deleted) return revision
+    if (rowType === 'commit' && decode<StoredCommit>(bytes).deleted) return revision
   throw new HoldfastError('NOT_FOUND', `${entityName(entity)} has no history; if it has ever existed, ${USE_BACKUP}`)
 }

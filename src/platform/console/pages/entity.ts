@@ -1,16 +1,15 @@
 /** The page of one entity. It only reads rows, so it also works without a host, and does not wake a sleeping app. */
+import { type Commit, decodeCommit, needsReducers } from '../../../app/model/entity/commit.js'
 import { applyDelta } from '../../../app/model/entity/delta/format.js'
 import type { LogTail } from '../../../app/model/entity/machine.js'
 import { messageOf, RejectedError } from '../../../app/model/entity/outcome.js'
 import { PendingWork } from '../../../app/model/entity/pending-work.js'
 import {
-  type Commit,
   type DeadLetterMessage,
   type EntityFailure,
   type EntityKey,
   entityName,
   keys,
-  needsReducers,
 } from '../../../app/model/entity/rows.js'
 import { decode } from '../../../app/model/entity/values.js'
 import {
@@ -166,7 +165,8 @@ async function readLastDeadLetterError({ db }: ConsoleRequest, { shard, id }: En
 function lastError(params: EntityParams, latest: readonly HistoryRow[], failures: readonly EntityFailure[]): Content {
   if (failures.length > 0) return failures.at(-1)!.error
   for (const { revision, commit } of latest) {
-    if (commit.outcome === undefined || !('failed' in commit.outcome) || commit.call?.name.startsWith(':')) continue
+    const isCommand = commit.cause.kind === 'call' && !commit.cause.call.name.startsWith(':')
+    if (!isCommand || commit.outcome === undefined || !('failed' in commit.outcome)) continue
     return [
       commit.outcome.message,
       ' ',
@@ -210,9 +210,9 @@ function pendingTable(pending: PendingWork, failures: readonly EntityFailure[]):
   const isFailing = (kind: string, subject: string) =>
     failures.some((each) => each.kind === kind && each.subject === subject)
   const timers = [...pending.timers]
-    .sort(([, a], [, b]) => a - b)
+    .sort((a, b) => a.dueMs - b.dueMs)
     .slice(0, PAGE_ROWS)
-    .map(([name, dueMs]) => [timerLabel(name), time(dueMs), isFailing('timer', name) && badge('failing')])
+    .map(({ name, dueMs }) => [timerLabel(name), time(dueMs), isFailing('timer', name) && badge('failing')])
   const messages = [...pending.messages.values()]
     .slice(0, PAGE_ROWS)
     .map(({ name, type, to, args, issuedAt }) => [
@@ -230,7 +230,7 @@ function pendingTable(pending: PendingWork, failures: readonly EntityFailure[]):
 async function readHistory({ db }: ConsoleRequest, key: EntityKey, upTo: number) {
   const page = await firstPage(rowsNewestFirst(db, key, upTo))
   const rows = page.rows.flatMap(({ rowType, revision, bytes }): HistoryRow[] =>
-    rowType === 'commit' ? [{ revision, commit: decode<Commit>(bytes) }] : [],
+    rowType === 'commit' ? [{ revision, commit: decodeCommit(bytes) }] : [],
   )
   return { rows, olderFrom: page.last && page.last.revision - 1 }
 }

@@ -4,7 +4,7 @@ import { EntryCache } from '../../../../src/app/model/entity/indexes/entries.js'
 import { testEntity } from '../../../../src/testing/test-entity.js'
 
 const entriesOf = (state: object, on: string[], include: string[] = []) =>
-  new EntryCache({ state }).entriesOf([{ name: 'x', on, include }])[0]
+  new EntryCache({ value: state }).entriesOf([{ name: 'x', on, include }])[0]
 
 describe('the entries of a state', () => {
   const ann = { user: 'ann', amount: 1 }

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest'
 import { entity } from '../../../../src/app/index.js'
+import { decodeCommit, toStoredCommit } from '../../../../src/app/model/entity/commit.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { EntityMachine, type LogTail } from '../../../../src/app/model/entity/machine.js'
-import { type Commit, type EntityKey, keys, type Snapshot } from '../../../../src/app/model/entity/rows.js'
+import { type EntityKey, keys, type Snapshot } from '../../../../src/app/model/entity/rows.js'
 import { decode, encode } from '../../../../src/app/model/entity/values.js'
 
 const KEY: EntityKey = { shard: ['test', 'large', 0], id: 'a' }
@@ -23,7 +24,7 @@ function snapshotsAfter<S extends object>(
   let commits: Uint8Array[] = []
   const tailAt = (revision: number): LogTail => ({
     snapshot: decode<Snapshot>(snapshots.at(-1)!),
-    commits: commits.map((bytes) => decode<Commit>(bytes)),
+    commits: commits.map((bytes) => decodeCommit(bytes)),
     revision,
     timeMs: 1,
     snapshotBytes: snapshots.at(-1)!.length,
@@ -32,7 +33,7 @@ function snapshotsAfter<S extends object>(
   for (let revision = 0; revision < calls; revision++) {
     const machine = new EntityMachine(definition, KEY, revision === 0 ? null : tailAt(revision), appLimits)
     const { step } = machine.call({ id: '', issuedAt: 0, name: 'change', caller: null, args: encode([]) }, 1)
-    commits.push(encode(step.commit))
+    commits.push(encode(toStoredCommit(step.commit)))
     const snapshot = step.rows.find(({ key }) => String(key) === String(keys.snapshot(KEY, step.revision)))
     if (snapshot === undefined) continue
     snapshots.push(snapshot.value!)

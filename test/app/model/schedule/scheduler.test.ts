@@ -46,10 +46,10 @@ class Driver {
   /** Lets time pass without a host, and then catches up. */
   jump(ms: number): void {
     const untilMs = this.nowMs + ms
-    const dueMs = () => this.#machine.pending.timers.get('due:s')
+    const dueMs = () => this.#machine.pending.timers.dueMsOf('due:s')
     this.nowMs = untilMs
-    while (dueMs() !== undefined && this.status.nextAt! <= untilMs) {
-      this.nowMs = Math.max(this.nowMs, dueMs()!)
+    while (Number.isFinite(dueMs()) && this.status.nextAt! <= untilMs) {
+      this.nowMs = Math.max(this.nowMs, dueMs())
       this.#deliver(this.#machine.fireTimer('due:s', this.nowMs))
     }
   }

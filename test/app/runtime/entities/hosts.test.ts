@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, entity } from '../../../../src/app/index.js'
-import { type Commit, type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import { type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
@@ -253,7 +254,7 @@ describe('in a rolling deploy', () => {
 describe('check', () => {
   const key: EntityKey = { shard: ['test', 'list', shardNumber('a', 4)], id: 'a' }
 
-  it.each<[string, (commit: Commit, before: Commit) => Commit | null]>([
+  it.each<[string, (commit: StoredCommit, before: StoredCommit) => StoredCommit | null]>([
     ['commit 4 follows commit 2', () => null],
     ['repeats the call of commit 2', (commit, { call }) => ({ ...commit, call: call! })],
     ['has an earlier time', (commit) => ({ ...commit, timeMs: 1 })],
@@ -264,7 +265,7 @@ describe('check', () => {
   ])('finds: %s', (problem, change) =>
     scenario({ limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster: { db } }) => {
       await Promise.all(upTo(10).map((n) => app.entity(List, 'a').add(n)))
-      const [before, commit] = await db.getMany<Commit>([keys.commit(key, 2), keys.commit(key, 3)])
+      const [before, commit] = await db.getMany<StoredCommit>([keys.commit(key, 2), keys.commit(key, 3)])
       const changed = change(commit!, before!)
       await (changed === null ? db.delete(keys.commit(key, 3)) : db.put(keys.commit(key, 3), changed))
       expect((await check(db, 'test', { modules: [List] })).problems).toContainEqual(expect.stringContaining(problem))

@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { Commit } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
 import { readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../../src/client/index.js'
 import { List, listEntity, scenario, upTo } from './fixtures.js'
 
 /** Returns the commits that deleted a timer index entry without writing a new one. */
-async function timerIndexDeletions(db: Holdfast): Promise<Commit[]> {
-  const commits: Commit[] = []
-  for await (const { value } of db.scan<Commit | null>({ keyType: 'tuple', includeInternal: true })) {
+async function timerIndexDeletions(db: Holdfast): Promise<StoredCommit[]> {
+  const commits: StoredCommit[] = []
+  for await (const { value } of db.scan<StoredCommit | null>({ keyType: 'tuple', includeInternal: true })) {
     if (value?.wakeAt === null && 'timeMs' in value) commits.push(value)
   }
   return commits

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, fn, limit, workflow } from '../../../../src/app/index.js'
-import { type Commit, keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import { keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
 import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
 import { simulate } from '../../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
@@ -101,7 +102,9 @@ describe('deleting runs of another format', () => {
     await clock.sleep('1s')
     await hosts[0]!.close()
     for (const type of ['nap', 'echo']) {
-      for await (const { key, value } of db.scan<Commit | null>({ prefix: keys.shardRecord(['test', type, 0]) })) {
+      for await (const { key, value } of db.scan<StoredCommit | null>({
+        prefix: keys.shardRecord(['test', type, 0]),
+      })) {
         if (String((key as RowKey)[1]) === 'descendants') await db.delete(key)
         if (value?.runFormat) await db.put(key, { ...value, runFormat: format }, { codec: 'msgpack' })
         if ((key as RowKey)[3] === 'state') await db.put(key, { ...value, schemaVersion: format }, { codec: 'msgpack' })

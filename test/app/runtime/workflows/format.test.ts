@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, graph, task, workflow } from '../../../../src/app/index.js'
-import { type Commit, keys } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
@@ -14,7 +15,7 @@ async function storeRuns({ app, cluster: { db, clock }, hosts, addHost }: Scenar
   await clock.sleep('1s')
   await hosts[0]!.close()
   for (const key of ['done', 'open'].map((id) => keys.commit(keyOf(id), 1))) {
-    const { runFormat: _, ...commit } = (await db.get<Commit>(key))!
+    const { runFormat: _, ...commit } = (await db.get<StoredCommit>(key))!
     await db.put(key, { ...commit, ...marker }, { codec: 'msgpack' })
   }
   await addHost([nap])

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { limit, schedule, workflow } from '../../../../src/app/index.js'
-import { type Commit, keys } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
@@ -16,7 +17,7 @@ async function upgrade({ app, cluster: { db, clock }, hosts, addHost }: Scenario
   await hosts[0]!.close()
   for (const { id } of await take(9, app.listRuns({ workflow: nap }))) {
     const key = keys.commit({ shard: ['test', 'nap', 0], id }, 1)
-    const { runFormat: _, ...commit } = (await db.get<Commit>(key))!
+    const { runFormat: _, ...commit } = (await db.get<StoredCommit>(key))!
     await db.put(key, { ...commit, ...marker }, { codec: 'msgpack' })
   }
   await addHost(MODULES)

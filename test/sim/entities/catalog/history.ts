@@ -1,4 +1,5 @@
-import type { Commit, RowKey, StoredEvent } from '../../../../src/app/model/entity/rows.js'
+import type { StoredCommit, StoredEvent } from '../../../../src/app/model/entity/commit.js'
+import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { decode } from '../../../../src/app/model/entity/values.js'
 import { decodeKey } from '../../../../src/client/data/keys.js'
 import { KEYSPACES, storedKey } from '../../../../src/common/base/keyspace.js'
@@ -19,7 +20,7 @@ export interface ItemCommit {
   readonly state: Item | null
 }
 
-type LoggedCommit = Commit & Pick<ItemCommit, 'id' | 'shard' | 'revision' | 'version'>
+type LoggedCommit = StoredCommit & Pick<ItemCommit, 'id' | 'shard' | 'revision' | 'version'>
 
 /**
  * Returns every commit of an item that the store has ever applied, in the order of versions. The states are computed
@@ -64,6 +65,6 @@ function* loggedCommits({ records }: SimCluster): Generator<LoggedCommit> {
     if (type !== ITEM || typeof shard !== 'number' || typeof id !== 'string') continue
     const written = records.recordsOf(key).find(({ value }) => value !== null)
     if (typeof negatedRevision !== 'number' || rest.length > 0 || written === undefined) continue
-    yield { ...decode<Commit>(written.value!), id, shard, revision: -negatedRevision, version: written.version }
+    yield { ...decode<StoredCommit>(written.value!), id, shard, revision: -negatedRevision, version: written.version }
   }
 }

@@ -29,17 +29,17 @@ export type EntriesOrError = Entries | HoldfastError
 
 /** Remembers a state's entries in each index until a reducer changes a top-level field that the index uses. */
 export class EntryCache {
-  readonly #source: { readonly state: unknown }
+  readonly #state: { readonly value: unknown }
   readonly #known = new Map<IndexSpec, EntriesOrError>()
   #unfit: readonly IndexSpec[] = []
 
-  constructor(source: { readonly state: unknown }) {
-    this.#source = source
+  constructor(state: { readonly value: unknown }) {
+    this.#state = state
   }
 
   onChanged(encodedDelta: Uint8Array): void {
     const delta = decode<unknown>(encodedDelta)
-    const isEdit = Array.isArray(delta) && delta[0] === DeltaTag.edit && !isCollection(this.#source.state)
+    const isEdit = Array.isArray(delta) && delta[0] === DeltaTag.edit && !isCollection(this.#state.value)
     if (!isEdit) return this.#known.clear()
     const names = delta.filter((_, at) => at % 2 === 1).map(String)
     const isChanged = (field: string) => names.includes(field.split('.', 1)[0]!)
@@ -51,7 +51,7 @@ export class EntryCache {
   entriesOf(specs: readonly IndexSpec[]): EntriesOrError[] {
     const accepted: Entries[] = []
     return specs.map((spec) => {
-      const entries = this.#known.get(spec) ?? computeEntries(spec, this.#source.state)
+      const entries = this.#known.get(spec) ?? computeEntries(spec, this.#state.value)
       this.#known.set(spec, entries)
       if (entries instanceof HoldfastError) return entries
       const excess = excessOf([...accepted, entries])

@@ -15,21 +15,21 @@ const UNREAD_MAX = { deltas: 256, bytes: 256 * 1024 }
  */
 export class FrozenState {
   /** The state that reducers change in place. */
-  readonly source: unknown
+  readonly #source: unknown
   /** Undefined until it is read. */
   #value: unknown
   #deltas: Uint8Array[] = []
   #deltaBytes = 0
 
   constructor(source: unknown) {
-    this.source = source
+    this.#source = source
   }
 
   get hasCopy(): boolean {
     return this.#value !== undefined
   }
 
-  /** Must be called for every change of `source`. */
+  /** Must be called for every change of the source. */
   onChanged(delta: Uint8Array): void {
     if (!this.hasCopy) return
     this.#deltas.push(delta.slice())
@@ -39,7 +39,7 @@ export class FrozenState {
 
   /** Runs a view on the copy. Its value is frozen too, and shares its unchanged parts with `previous`. */
   evaluate(view: (state: unknown) => unknown, previous?: unknown): unknown {
-    if (!this.hasCopy) this.#setValue(freeze(this.source))
+    if (!this.hasCopy) this.#setValue(freeze(this.#source))
     else if (this.#deltas.length > 0) this.#applyDeltas()
     try {
       return protectBuiltIns(() => freeze(view(lend(this.#value)), previous, 'its value'))

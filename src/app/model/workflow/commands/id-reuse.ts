@@ -4,10 +4,10 @@
  * children and idempotency keys.
  */
 
+import type { Commit } from '../../entity/commit.js'
 import { HandlerContext } from '../../entity/context.js'
 import { isEqualValue } from '../../entity/equality.js'
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
-import type { Commit } from '../../entity/rows.js'
 import { NO_USES, withUse } from '../../entity/use-counts.js'
 import type { IdReuse } from '../api/types.js'
 import { type RunContext, rejection, requireRun, runReplaced } from '../reducers/context.js'

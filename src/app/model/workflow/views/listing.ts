@@ -1,4 +1,4 @@
-import type { Listing } from '../../entity/definition.js'
+import type { Listing } from '../../entity/listing.js'
 import { formatLabels } from '../api/labels.js'
 import { indexOf } from '../state/node-index.js'
 import { isFinished, nodesOf, type RunEntityState, type RunState } from '../state/run.js'

@@ -1,7 +1,8 @@
 /** Derives the public views of a run from its state and commits: its result, graph and history. */
+
+import type { Commit } from '../../entity/commit.js'
 import type { Handler } from '../../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
-import type { Commit } from '../../entity/rows.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from '../api/types.js'
 import { isEdge } from '../graphs/graph.js'
 import { rejection, runNotFound } from '../reducers/context.js'
@@ -199,13 +200,13 @@ export type StoredHistoryEvent = HistoryEvent & {
 
 /** Yields the history events of one commit, and applies the commit to `state` while doing so. */
 export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<StoredHistoryEvent> {
-  const { timeMs: timestamp, events = [], call, outcome = {} } = commit
-  if ('rejected' in outcome || 'failed' in outcome) {
+  const { timeMs: timestamp, events = [], cause, outcome = {} } = commit
+  if (cause.kind === 'call' && ('rejected' in outcome || 'failed' in outcome)) {
     yield {
       revision,
       timestamp,
       type: 'rejected',
-      error: [call?.name, ...Object.values(outcome)].join(': '),
+      error: [cause.call.name, ...Object.values(outcome)].join(': '),
       changes: {},
     }
   }

@@ -5,14 +5,14 @@ import type { Snapshot } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import { trimmedError } from '../../base/log.js'
 import type { Shard } from '../../owner/shard.js'
-import type { DeliveredCommit, StoredCommit } from '../../storage/consumers/items.js'
+import type { DeliveredCommit, EncodedCommit } from '../../storage/consumers/items.js'
 
 /**
  * Decodes commits for one call of a consumer's handler, which may change what it gets. This runs the source's migrations.
  *
  * @throws HoldfastError if this host's definition of the source cannot load a state.
  */
-export function decodeBatch(shard: Shard, commits: readonly StoredCommit[]): object[] {
+export function decodeBatch(shard: Shard, commits: readonly EncodedCommit[]): object[] {
   const { withState } = shard.definition as ConsumerDefinition
   return commits.map((commit) => {
     const { timeMs, events = [], deleted, restored, initial } = decode<DeliveredCommit>(commit.bytes)
@@ -28,7 +28,7 @@ export function decodeBatch(shard: Shard, commits: readonly StoredCommit[]): obj
   })
 }
 
-function loadState(shard: Shard, { id, revision, state }: StoredCommit, timeMs: number): unknown {
+function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs: number): unknown {
   const { ports, router } = shard.host
   const { source } = shard.definition as ConsumerDefinition
   const entity = sourceEntity(shard.key[0], source, id)

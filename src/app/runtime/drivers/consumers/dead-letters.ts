@@ -4,7 +4,7 @@ import type { CommitId, DeadLetterRow } from '../../../model/consumer/partition.
 import { keys, type RowKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import type { Shard } from '../../owner/shard.js'
-import type { StoredCommit } from '../../storage/consumers/items.js'
+import type { EncodedCommit } from '../../storage/consumers/items.js'
 import { readStates } from '../../storage/consumers/states.js'
 
 interface DeadLetter extends CommitId, Pick<DeadLetterRow, 'error'> {
@@ -13,13 +13,13 @@ interface DeadLetter extends CommitId, Pick<DeadLetterRow, 'error'> {
 }
 
 /** The state has a row of its own, because it and the commit can each be as large as a row. */
-export function deadLetterRows(shard: ShardKey, commit: StoredCommit, error: string | null): RowWrite[] {
+export function deadLetterRows(shard: ShardKey, commit: EncodedCommit, error: string | null): RowWrite[] {
   const key = keys.index(shard, 'failedCommits', commit.id, commit.revision)
   const row = { key, value: encode({ commit: commit.bytes, error } satisfies DeadLetterRow) }
   return commit.state === undefined ? [row] : [row, { key: [...key, 'state'], value: commit.state }]
 }
 
-export function deadLetterDeletions(shard: ShardKey, commit: StoredCommit): RowWrite[] {
+export function deadLetterDeletions(shard: ShardKey, commit: EncodedCommit): RowWrite[] {
   return deadLetterRows(shard, commit, null).map(({ key }) => ({ key, value: null }))
 }
 

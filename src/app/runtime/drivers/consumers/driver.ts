@@ -17,7 +17,7 @@ import type { Activation, ShardDriver } from '../../owner/activation.js'
 import { FencedError } from '../../owner/fence.js'
 import type { Shard } from '../../owner/shard.js'
 import { CommitBuffer } from '../../storage/consumers/commit-buffer.js'
-import type { SourceItem, StoredCommit } from '../../storage/consumers/items.js'
+import type { EncodedCommit, SourceItem } from '../../storage/consumers/items.js'
 import { readOrigin, SourceReader } from '../../storage/consumers/source.js'
 import { CrashGuard } from './crash-guard.js'
 import { deadLetterDeletions, deadLetterRows, readDeadLetters } from './dead-letters.js'
@@ -84,7 +84,7 @@ export class PartitionDriver implements ShardDriver {
     // The partition was evicted, and another host has advanced it since.
     if (step === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
     this.#revision = machine!.revision
-    if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), rounds: 0 }
+    if (step !== 'loaded' && step.commit.cause.kind === 'call') this.#retry = { atMs: this.#nowMs(), rounds: 0 }
     this.#wake()
   }
 
@@ -149,7 +149,7 @@ export class PartitionDriver implements ShardDriver {
       await this.#consume(items.slice(0, middle), result.keepsAttempts ? maxAttempts : 1)
       return this.#consume(items.slice(middle), result.keepsAttempts ? maxAttempts : 1)
     }
-    const [commit] = commits as [StoredCommit]
+    const [commit] = commits as [EncodedCommit]
     if (this.#ports.limits.exceeds('deadLetterEntitiesMax', deadLetters.size + 1)) {
       this.#warn(
         commit,
@@ -194,12 +194,12 @@ export class PartitionDriver implements ShardDriver {
    * Calls the handler with retries, and returns its effects or the last error. `rows` must fit into the same commit as
    * the effects.
    */
-  async #attemptBatch(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
+  async #attemptBatch(commits: readonly EncodedCommit[], rows: readonly RowWrite[], maxAttempts: number) {
     const result = await this.#crashGuard.run(commits, () => this.#callWithRetries(commits, rows, maxAttempts))
     return result instanceof HoldfastError ? { error: result, keepsAttempts: true } : result
   }
 
-  async #callWithRetries(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
+  async #callWithRetries(commits: readonly EncodedCommit[], rows: readonly RowWrite[], maxAttempts: number) {
     for (let attempt = 1; ; attempt++) {
       this.#stop.signal.throwIfAborted()
       try {

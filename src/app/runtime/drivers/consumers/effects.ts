@@ -14,7 +14,7 @@ import { decode, encodeChecked } from '../../../model/entity/values.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import type { HandlerScope } from '../../base/ports.js'
 import type { Shard } from '../../owner/shard.js'
-import type { StoredCommit } from '../../storage/consumers/items.js'
+import type { EncodedCommit } from '../../storage/consumers/items.js'
 import { decodeBatch } from './batch.js'
 
 const KEY_BYTES_MAX = 1_024
@@ -51,7 +51,7 @@ const probed = new WeakSet<ConsumerDefinition>()
  */
 export async function runHandler(
   shard: Shard,
-  commits: readonly StoredCommit[],
+  commits: readonly EncodedCommit[],
   stop: AbortSignal,
 ): Promise<BatchEffects> {
   const definition = shard.definition as ConsumerDefinition
@@ -66,7 +66,7 @@ export async function runHandler(
   return callOnce(shard, commits, stop)
 }
 
-async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<BatchEffects> {
+async function callOnce(shard: Shard, commits: readonly EncodedCommit[], stop: AbortSignal): Promise<BatchEffects> {
   const { handler, timeoutMs, type, source } = shard.definition as ConsumerDefinition
   const { clock, logger, userCode } = shard.host.ports
   const effects = new BatchEffects()

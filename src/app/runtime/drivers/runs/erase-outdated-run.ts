@@ -1,5 +1,5 @@
 /** Deletes a run of an earlier format. Its state cannot be read, so its rows are found by their keys alone. */
-import type { Listing } from '../../../model/entity/definition.js'
+import type { Listing } from '../../../model/entity/listing.js'
 import type { LogTail } from '../../../model/entity/machine.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
 import { type EntityKey, keys, type RowKey } from '../../../model/entity/rows.js'

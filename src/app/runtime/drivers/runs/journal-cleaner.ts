@@ -1,5 +1,6 @@
 /** Deletes the rows that a workflow function no longer needs. All deletes go through the shard's fence. */
-import type { Commit, EntityKey } from '../../../model/entity/rows.js'
+import type { StoredCommit } from '../../../model/entity/commit.js'
+import type { EntityKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import {
   ANSWERS_ROUND,
@@ -93,7 +94,7 @@ async function lastRevisionsBefore({ host }: Shard, run: EntityKey, beforeMs: nu
   let snapshotRevision = 0
   for await (const { rowType, revision, bytes } of rowsOldestFirst(host.ports.db, run)) {
     if (rowType === 'snapshot') snapshotRevision = revision
-    else if (decode<Commit>(bytes).timeMs >= beforeMs) break
+    else if (decode<StoredCommit>(bytes).timeMs >= beforeMs) break
     else found = { commit: revision, snapshot: snapshotRevision }
   }
   return found

@@ -1,15 +1,9 @@
 /** The owner's side of `App.eraseHistory` (decision 0142). Every step can be repeated, so a retry completes the work. */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import type { StoredCommit } from '../../../model/entity/commit.js'
 import { renewedOriginRow } from '../../../model/entity/live/state.js'
-import {
-  type Commit,
-  type EntityKey,
-  entityName,
-  keys,
-  type RowKey,
-  type Snapshot,
-} from '../../../model/entity/rows.js'
+import { type EntityKey, entityName, keys, type RowKey, type Snapshot } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import { rowsOldestFirst } from '../../base/log.js'
 import type { Obstacle } from '../../base/messages.js'
@@ -45,7 +39,7 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   }
 
   const revision = (await shard.fetch(() => findSnapshot(shard, key, upTo))) ?? (await writeSnapshot(shard, id))
-  const last = await shard.fetch(() => shard.host.ports.db.getEntry<Commit>(keys.commit(key, revision)))
+  const last = await shard.fetch(() => shard.host.ports.db.getEntry<StoredCommit>(keys.commit(key, revision)))
   if (last === undefined) return IN_USE
   const obstacle = await findConsumerObstacle(shard, id, { upTo, version: last.value.erased ? 0 : last.version })
   if (obstacle !== null) return obstacle

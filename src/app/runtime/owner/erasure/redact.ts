@@ -1,4 +1,5 @@
-import { type Commit, type EntityKey, type ErasedCalls, hash, keys, startsLog } from '../../../model/entity/rows.js'
+import { type ErasedCalls, type StoredCommit, startsLog } from '../../../model/entity/commit.js'
+import { type EntityKey, hash, keys } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import { rowsNewestFirst } from '../../base/log.js'
 import { type CleanedShard, write } from './rows.js'
@@ -15,13 +16,13 @@ interface Redaction {
  */
 export async function redactCommit(shard: CleanedShard, entity: EntityKey, redaction: Redaction): Promise<void> {
   const key = keys.commit(entity, redaction.revision)
-  const stored = await shard.fetch(() => shard.host.ports.db.getEntry<Commit>(key))
+  const stored = await shard.fetch(() => shard.host.ports.db.getEntry<StoredCommit>(key))
   if (stored === undefined) return
   const commit = stored.value
   if (commit.erased && commit.erased.calls.length <= redaction.callsMax) return
   const calls = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
   const erased = { ...calls, version: commit.erased?.version ?? stored.version }
-  write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies Commit) }])
+  write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies StoredCommit) }])
   await shard.commits.flushed()
 }
 
@@ -34,7 +35,7 @@ async function summarizeCalls(
   let afterMs = Number.MAX_SAFE_INTEGER
   for await (const { rowType, revision, bytes } of rowsNewestFirst(host.ports.db, entity, upTo)) {
     if (rowType !== 'commit') continue
-    const commit = decode<Commit>(bytes)
+    const commit = decode<StoredCommit>(bytes)
     const added = commit.erased?.calls ?? (commit.call === undefined ? [] : [hash(commit.call.id)])
     afterMs = commit.timeMs
     if (calls.length + added.length > callsMax) break

@@ -1,6 +1,7 @@
 import { assert } from '../../../../common/base/assert.js'
+import { isChange } from '../../../model/entity/commit.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
-import { type EntityKey, isChange, type RowWrite } from '../../../model/entity/rows.js'
+import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
 import type { ShardServices } from '../services.js'
 import { NOTHING_STORED, type ShardIndexes, type StoredEntries } from './shard-indexes.js'
 

@@ -41,7 +41,7 @@ export class DurableViews {
   }
 
   record(machine: EntityMachine, { commit }: Step, author: readonly CpuAccount[]): void {
-    if (commit.events === undefined && !commit.rebuilt) return
+    if (commit.events === undefined && commit.cause.kind !== 'rebuild') return
     const { feeds } = this.watchers
     const count = feeds.size
     feeds.updateAll(author, (feed) => this.#evaluate(machine, feed))

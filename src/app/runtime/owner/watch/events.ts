@@ -1,6 +1,6 @@
+import { type Commit, decodeCommit, startsLog } from '../../../model/entity/commit.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
-import { type Commit, startsLog } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values.js'
 import { rowsOldestFirst, trimmedError } from '../../base/log.js'
 import {
   type EventsRequest,
@@ -56,7 +56,7 @@ export class EventWatchers {
   }
 
   record({ revision, commit }: Step): void {
-    if (commit.events === undefined || commit.rebuilt) return
+    if (commit.events === undefined) return
     // The copy does not keep the encoder's buffer alive.
     const bytes = encodeEvents(commit).slice()
     this.#updates.push({ revision, bytes })
@@ -128,9 +128,9 @@ export class EventWatchers {
       limit: PAST_ROWS_MAX,
     })) {
       if (type !== 'commit') continue
-      const commit = decode<Commit>(bytes)
+      const commit = decodeCommit(bytes)
       const isNext = upTo === 0 ? startsLog(revision, commit) : revision === upTo + 1
-      if (!isNext || commit.erased || limits.exceeds('messageBytesTarget', size)) break
+      if (!isNext || commit.cause.kind === 'erasure' || limits.exceeds('messageBytesTarget', size)) break
       if (commit.events !== undefined) updates.push({ revision, bytes: encodeEvents(commit) })
       upTo = revision
       size += bytes.length
@@ -140,6 +140,6 @@ export class EventWatchers {
   }
 }
 
-function encodeEvents({ events, deleted, restored }: Commit): Uint8Array {
-  return encode({ events, ...(deleted && { deleted }), ...(restored && { restored: true }) })
+function encodeEvents({ events, deleted, cause }: Commit): Uint8Array {
+  return encode({ events, ...(deleted && { deleted }), ...(cause.kind === 'restore' && { restored: true }) })
 }

@@ -1,12 +1,12 @@
 import type { CommitId, ShardPosition } from '../../../model/consumer/partition.js'
-import type { Commit } from '../../../model/entity/rows.js'
+import type { StoredCommit } from '../../../model/entity/commit.js'
 
 /** A commit of the source, or the stand-in for all commits that an entity had when the consumer started. */
-export interface DeliveredCommit extends Commit {
+export interface DeliveredCommit extends StoredCommit {
   readonly initial?: true
 }
 
-export interface StoredCommit extends CommitId {
+export interface EncodedCommit extends CommitId {
   /** An encoded `DeliveredCommit`. */
   readonly bytes: Uint8Array
   /** For a consumer `withState`, an encoded `Snapshot` as of this commit. It has not been migrated. */
@@ -18,7 +18,7 @@ export interface StoredCommit extends CommitId {
  * A batch can therefore end at any item.
  */
 export interface SourceItem {
-  readonly commit?: StoredCommit
+  readonly commit?: EncodedCommit
   readonly position?: readonly [shard: number, ShardPosition]
   readonly watchCursor?: string | null
   /** The number of commits before `position` that were deleted before they could be read. */
@@ -28,6 +28,6 @@ export interface SourceItem {
 }
 
 /** Returns the size with which a commit counts toward `batch.maxBytes`. */
-export function sizeOf({ bytes, state }: StoredCommit): number {
+export function sizeOf({ bytes, state }: EncodedCommit): number {
   return bytes.length + (state?.length ?? 0)
 }

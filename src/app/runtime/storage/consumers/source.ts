@@ -10,10 +10,9 @@ import {
   partitionOf,
   type ShardPosition,
 } from '../../../model/consumer/partition.js'
+import { isChange, type StoredCommit } from '../../../model/entity/commit.js'
 import {
-  type Commit,
   compareIds,
-  isChange,
   keys,
   type RowKey,
   type ShardKey,
@@ -24,7 +23,7 @@ import { decode } from '../../../model/entity/values.js'
 import type { AppPorts } from '../../base/ports.js'
 import { shardsOf } from '../inspect/lists.js'
 import { ChangeTracker, type ShardChanges } from './change-tracker.js'
-import type { SourceItem, StoredCommit } from './items.js'
+import type { EncodedCommit, SourceItem } from './items.js'
 import { readInitialStates, withStates } from './states.js'
 
 export const START_POSITION: ShardPosition = { after: 0, changes: 0 }
@@ -195,8 +194,8 @@ export class SourceReader {
     }
   }
 
-  #commitItem(shard: number, commit: StoredCommit, after: number, bound: Bound): SourceItem {
-    const decoded = decode<Commit>(commit.bytes)
+  #commitItem(shard: number, commit: EncodedCommit, after: number, bound: Bound): SourceItem {
+    const decoded = decode<StoredCommit>(commit.bytes)
     const changes = this.#positionOf(shard).changes + (isChange(decoded) ? 1 : 0)
     const partial = { ...bound, id: commit.id, revision: commit.revision }
     const item = this.#advanceTo(shard, { after, partial, changes })

@@ -8,16 +8,10 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type CommitId, commitAt, type ShardPosition } from '../../../model/consumer/partition.js'
+import type { StoredCommit } from '../../../model/entity/commit.js'
 import { applyDelta } from '../../../model/entity/delta/format.js'
 import type { LogTail } from '../../../model/entity/machine.js'
-import {
-  type Commit,
-  type EntityKey,
-  keys,
-  type RowKey,
-  type ShardKey,
-  type Snapshot,
-} from '../../../model/entity/rows.js'
+import { type EntityKey, keys, type RowKey, type ShardKey, type Snapshot } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import { entityExists, readTail, rethrowExpiredScan } from '../../base/log.js'
 import type { DeliveredCommit, SourceItem } from './items.js'
@@ -44,7 +38,7 @@ export async function* readInitialStates(
   const read = async ({ id, revision, hasLaterRows }: LogPosition): Promise<SourceItem> => {
     const entity = { shard, id }
     // Erasing a commit overwrites its row, which then only seems to be later than the position.
-    const next = hasLaterRows ? await db.get<Commit>(keys.commit(entity, revision + 1)) : undefined
+    const next = hasLaterRows ? await db.get<StoredCommit>(keys.commit(entity, revision + 1)) : undefined
     const includesNext = next?.erased !== undefined && next.erased.version <= start.after
     const item = await readInitialState(db, entity, includesNext ? revision + 1 : revision)
     return { ...item, position: [shard[2], { ...start, initialAfterId: id }] }
@@ -63,7 +57,9 @@ export async function* withStates(
 ): AsyncGenerator<SourceItem[]> {
   for (let at = 0; at < items.length; at += STATES_PER_READ) {
     const part = items.slice(at, at + STATES_PER_READ)
-    const commits = part.flatMap(({ commit }) => commit ?? []).filter(({ bytes }) => !decode<Commit>(bytes).deleted)
+    const commits = part
+      .flatMap(({ commit }) => commit ?? [])
+      .filter(({ bytes }) => !decode<StoredCommit>(bytes).deleted)
     const read = async (id: string) => {
       const revisions = commits.filter((commit) => commit.id === id).map(({ revision }) => revision)
       return [id, await readStates(db, keyOf(id), revisions)] as const

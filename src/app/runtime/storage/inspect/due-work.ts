@@ -62,7 +62,7 @@ async function readTimersAndMessages(db: Holdfast, type: StoredEntityType, nowMs
     isPartial ||= ids.length > limit
     for (const id of new Set(ids)) {
       const { timers, messages, present } = PendingWork.after((await readTail(db, { shard, id })).tail)
-      for (const atMs of timers.values()) counts[atMs <= nowMs ? 'due timers' : 'later timers']++
+      for (const { dueMs } of timers) counts[dueMs <= nowMs ? 'due timers' : 'later timers']++
       counts.messages += messages.size
       counts['present callers'] += present.size
     }

@@ -1,6 +1,5 @@
 /** Reads what the owners of shards have stored about entities that cannot make progress. See `FailureIndex`. */
 import type { Holdfast } from '../../../../client/types.js'
-import { EXPIRY_TIMER } from '../../../model/entity/machine.js'
 import {
   type EntityFailure,
   type EntityKey,
@@ -9,6 +8,7 @@ import {
   type RowKey,
   shardNumber,
 } from '../../../model/entity/rows.js'
+import { EXPIRY_TIMER } from '../../../model/entity/timers.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 export async function readFailures(db: Holdfast, { shard, id }: EntityKey): Promise<readonly EntityFailure[]> {

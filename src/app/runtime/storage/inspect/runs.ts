@@ -2,9 +2,10 @@
 
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { decodeCommit } from '../../../model/entity/commit.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
-import { type Commit, type EntityKey, entityName, type Snapshot, shardNumber } from '../../../model/entity/rows.js'
+import { type EntityKey, entityName, type Snapshot, shardNumber } from '../../../model/entity/rows.js'
 import { expectRunFormat, RunFormatError } from '../../../model/entity/run-format.js'
 import { decode } from '../../../model/entity/values.js'
 import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/api/run-types.js'
@@ -110,7 +111,7 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
       folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
     if (rowType === 'commit' && revision === folded.n + 1) {
       folded.n = revision
-      const commit = decode<Commit>(bytes)
+      const commit = decodeCommit(bytes)
       if (replacesRun(commit)) entries.length = 0
       entries.push(...historyOf(folded.state, revision, commit))
     }

@@ -1,0 +1,124 @@
+import type { Execution } from './execution.js'
+import { EntryCache } from './indexes/entries.js'
+import type { ReducerCost } from './isolation/draft.js'
+import { FrozenState } from './isolation/frozen-state.js'
+import type { Snapshot } from './rows.js'
+import { decode, encodeStrictly } from './values.js'
+
+/** A state as it was loaded, before its migration. */
+export interface UnmigratedState {
+  readonly schemaVersion: number
+  readonly encoded: Uint8Array
+}
+
+/**
+ * The state of one entity in all its forms: as objects, encoded, as a frozen copy for views, and as index entries. Each
+ * form is computed when it is first needed, and this class keeps them in step.
+ */
+export class EntityState {
+  /** Null while the state is packed. Then `#encoded` is set. */
+  #decoded: unknown
+  /** If set, the state as of the last step. Reducers leave it alone, so that `maybeRollBack` can undo them. */
+  #encoded: Uint8Array | null = null
+  #frozen: FrozenState | null = null
+  #indexEntries: EntryCache | null = null
+  /**
+   * Set from a migration until a handler succeeds. Snapshots store this state meanwhile, so a version that has
+   * acknowledged nothing leaves the entity loadable by the previous version.
+   */
+  #unmigrated: UnmigratedState | null
+  /** How many of the type's backfills the state had had when it was loaded. See `Snapshot.backfilled`. */
+  readonly loadedBackfills: number
+
+  constructor(value: unknown, unmigrated: UnmigratedState | null = null, loadedBackfills = 0) {
+    this.#decoded = value
+    this.#unmigrated = unmigrated
+    this.loadedBackfills = loadedBackfills
+  }
+
+  /** The objects that reducers change in place. */
+  get value(): unknown {
+    this.#decoded ??= decode(this.#encoded!)
+    return this.#decoded
+  }
+
+  get indexEntries(): EntryCache {
+    this.#indexEntries ??= new EntryCache(this)
+    return this.#indexEntries
+  }
+
+  /** The copy for views, or null if `startFrozenCopy` has not been called since the state was decoded or replaced. */
+  get frozen(): FrozenState | null {
+    return this.#frozen
+  }
+
+  /** Makes the copy for views follow the state from now on, and returns it. */
+  startFrozenCopy(): FrozenState {
+    this.#frozen ??= new FrozenState(this.value)
+    return this.#frozen
+  }
+
+  /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
+  change(execution: Execution, cost: ReducerCost, reducer: (state: object) => void): Uint8Array | null {
+    const delta = execution.reduce(this.value as object, cost, reducer)
+    if (delta === null) return null
+    this.#frozen?.onChanged(delta)
+    this.#indexEntries?.onChanged(delta)
+    return delta
+  }
+
+  /** Makes the changes of the reducers final. */
+  keepChanges(): void {
+    this.#encoded = null
+  }
+
+  /** Encodes the state, so that `maybeRollBack` will succeed. */
+  prepareRollback(): void {
+    this.#encoded ??= encodeStrictly(this.#decoded).slice()
+  }
+
+  /** Undoes the changes since the last step, if the state from before them is at hand in encoded form. */
+  maybeRollBack(): boolean {
+    if (this.#encoded === null) return false
+    this.#dropDecoded()
+    return true
+  }
+
+  /** Drops the decoded state until it is next needed. The encoded form takes about a third of the memory. */
+  pack(): void {
+    this.prepareRollback()
+    this.#dropDecoded()
+  }
+
+  /** Replaces the state with one of the current version. */
+  replace(value: unknown): void {
+    this.#decoded = value
+    this.#encoded = null
+    this.#frozen = null
+    this.#indexEntries = null
+    this.#unmigrated = null
+  }
+
+  /** Whether the state comes from a migration whose result is not stored yet. */
+  get isMigratedInMemory(): boolean {
+    return this.#unmigrated !== null
+  }
+
+  /** Lets snapshots store the migrated state from now on. */
+  keepMigration(): void {
+    this.#unmigrated = null
+  }
+
+  /** Returns a snapshot of this state as it is to be stored: with the earlier state until `keepMigration`. */
+  withStoredVersion(snapshot: Snapshot): Snapshot {
+    if (this.#unmigrated === null) return snapshot
+    const { schemaVersion, encoded } = this.#unmigrated
+    const backfilled = snapshot.backfilled !== undefined && { backfilled: this.loadedBackfills }
+    return { ...snapshot, schemaVersion, state: decode(encoded), ...backfilled }
+  }
+
+  #dropDecoded(): void {
+    this.#decoded = null
+    this.#frozen = null
+  }
+}

@@ -1,0 +1,94 @@
+/** Computes an entity's state: the initial one, or the one at the end of a log, in the version of the running code. */
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { needsReducers, type StoredEvent } from './commit.js'
+import { runReducer } from './context.js'
+import { type EntityDefinition, handlerOf } from './definition.js'
+import { applyDelta } from './delta/format.js'
+import { EntityState } from './entity-state.js'
+import { executionOf } from './execution.js'
+import { applyBackfills } from './fields.js'
+import { protectBuiltIns } from './isolation/built-ins.js'
+import type { ReducerCost } from './isolation/draft.js'
+import type { LogTail } from './machine.js'
+import { decode, encode, encodeStrictly, expectSynchronous } from './values.js'
+
+export interface LoadedState {
+  readonly state: EntityState
+  /** Whether the next step must write a snapshot, because its deltas would not apply to the stored state. */
+  readonly needsSnapshot: boolean
+}
+
+/**
+ * Applies a tail's commits to its snapshot, and then runs the migrations and backfills that the state has not had. It
+ * keeps and mutates the tail's objects, and adds the work that the commits take to `cost`.
+ */
+export function loadState(
+  definition: EntityDefinition,
+  id: string,
+  { snapshot, commits }: LogTail,
+  cost: ReducerCost,
+): LoadedState {
+  const { schemaVersion } = definition
+  if (snapshot.createdRevision !== null && snapshot.schemaVersion > schemaVersion)
+    throw invalidArgument('its stored version', snapshot.schemaVersion, `${schemaVersion}`)
+  const hasState = snapshot.state !== null
+  const storedVersion = hasState ? snapshot.schemaVersion : schemaVersion
+  let value = snapshot.state ?? initialStateOf(definition, id)
+  let version = storedVersion
+  for (const commit of commits) {
+    if (needsReducers(commit)) {
+      // The reducers expect a state of their own version.
+      value = migrate(definition, value, version)
+      version = schemaVersion
+      for (const event of commit.events ?? [])
+        executionOf(definition).reduce(value as object, cost, reducerFor(definition, event))
+    }
+    // Deltas apply to the version that the snapshot has, because the commit that raises it always has a snapshot.
+    for (const delta of commit.deltas ?? []) value = applyDelta(value, decode(delta), cost)
+  }
+  const wasMigratedForReducers = version !== storedVersion
+
+  const unmigrated = version < schemaVersion ? { schemaVersion: version, encoded: encode(value).slice() } : null
+  value = migrate(definition, value, version)
+
+  const backfilled = hasState ? (snapshot.backfilled ?? 0) : 0
+  const dueBackfills = hasState ? (definition.backfills?.slice(backfilled) ?? []) : []
+  if (dueBackfills.length > 0) applyBackfills(value, initialStateOf(definition, id), dueBackfills)
+  return {
+    state: new EntityState(value, unmigrated, backfilled),
+    needsSnapshot: wasMigratedForReducers || dueBackfills.length > 0,
+  }
+}
+
+/** Calls the type's `initialState`, and returns a checked copy of the result. */
+export function initialStateOf(definition: EntityDefinition, id: string): unknown {
+  const state = protectBuiltIns(() => definition.initialState(id))
+  return checkedCopy(definition, 'initialState', state)
+}
+
+/** Returns a function that applies a stored event to a state, with this definition's reducer. */
+export function reducerFor(definition: EntityDefinition, [name, data]: StoredEvent): (state: object) => void {
+  const reducer = handlerOf(definition, 'events', name)
+  return (state) => runReducer(reducer, state, data)
+}
+
+/** Converts a state from `fromVersion` to the definition's version. */
+function migrate(definition: EntityDefinition, state: unknown, fromVersion: number): unknown {
+  let result = state
+  for (let version = fromVersion; version < definition.schemaVersion; version++) {
+    const migration = definition.migrations.get(String(version))
+    if (migration !== undefined) result = checkedCopy(definition, `migrations[${version}]`, migration(result))
+  }
+  return result
+}
+
+/** Checks a state that the function named `source` has returned. The copy shares no object with that function. */
+function checkedCopy(definition: EntityDefinition, source: string, state: unknown): unknown {
+  const what = `the state from ${source}`
+  expectSynchronous(source, state)
+  if (typeof state !== 'object' || state === null)
+    throw invalidArgument(what, state, 'an object or an array, which reducers can change')
+  const bytes = encodeStrictly(state)
+  executionOf(definition).expectUnshared(what, state)
+  return decode(bytes)
+}

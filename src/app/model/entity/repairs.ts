@@ -1,0 +1,72 @@
+/** The steps with which an operator repairs an entity. None of them runs a handler. */
+import type { RestoreSource } from './commit.js'
+import type { EntityMachine, LogTail, Step } from './machine.js'
+import { addMessage } from './message.js'
+import type { PendingMessage } from './rows.js'
+import type { Timer, TimerChange } from './timers.js'
+
+/** Strips the state and the events from a tail, so that an entity that cannot be loaded can still be repaired. */
+export function withoutState(tail: LogTail): LogTail {
+  const commits = tail.commits.map((commit) => ({ ...commit, events: [], deltas: [] }))
+  return { ...tail, snapshot: { ...tail.snapshot, state: null }, commits }
+}
+
+/**
+ * Replaces the state with one that has been rebuilt from the events.
+ *
+ * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine must then be discarded.
+ */
+export function replaceState(machine: EntityMachine, state: unknown, nowMs: number): Step {
+  const draft = machine.beginStep({ kind: 'rebuild' }, nowMs)
+  machine.setState(state)
+  draft.commit.setsState = true
+  draft.needsSnapshot = true
+  return machine.finishStep(draft)
+}
+
+/** What a restore brings back. */
+interface EarlierState {
+  readonly source: RestoreSource
+  /** It must have been migrated. */
+  readonly state: unknown
+  readonly timers: readonly Timer[]
+}
+
+/**
+ * Replaces the state and the timers with earlier ones, and creates the entity if necessary. The outbox and the present
+ * callers stay as they are.
+ *
+ * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine must then be discarded.
+ */
+export function restoreState(machine: EntityMachine, { source, state, timers }: EarlierState, nowMs: number): Step {
+  const draft = machine.beginStep({ kind: 'restore', source }, nowMs)
+  const { commit } = draft
+  // Watchers and consumers receive the commits that have `events`. Null deltas make the step write a snapshot.
+  commit.events = []
+  commit.deltas = null
+  const changes = new Map<string, TimerChange>()
+  for (const { name } of machine.pending.timers.setByHandlers()) changes.set(name, { kind: 'cancel', name })
+  for (const timer of timers) changes.set(timer.name, { kind: 'set', timer })
+  if (changes.size > 0) commit.timers = [...changes.values()]
+  machine.setState(state)
+  machine.lastRestore = { revision: machine.nextRevision, source }
+  return machine.finishHandlerStep(draft)
+}
+
+/** Removes a message from the outbox. `onRejected` does not run, because the message may have been delivered. */
+export function discardMessage(machine: EntityMachine, { id }: PendingMessage, nowMs: number): Step {
+  const draft = machine.beginStep({ kind: 'settlement', messageId: id, isDiscarded: true }, nowMs)
+  return machine.finishStep(draft)
+}
+
+/**
+ * Puts a dead letter into the outbox again. It gets a new id, because its receiver would answer the old id with the old
+ * outcome. This does not create a sender that has been deleted.
+ *
+ * @throws HoldfastError `TOO_LARGE` if the step cannot be stored. The machine is then stale.
+ */
+export function resendMessage(machine: EntityMachine, { type, to, name, args }: PendingMessage, nowMs: number): Step {
+  const draft = machine.beginStep({ kind: 'maintenance' }, nowMs)
+  addMessage(machine, draft.commit, { type, to, name, args, isResent: true })
+  return machine.finishStep(draft)
+}
