@@ -341,7 +341,7 @@ export async function startApp(
   }
   const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
-    if (app.host === null) await httpDeps.pause.refresh().catch(ignoreDenial)
+    if (app.host === null) await httpDeps.pause.refresh()
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
@@ -357,11 +357,6 @@ export async function startApp(
     await close()
     throw error
   }
-}
-
-/** Nodes of Holdfast 0.3 do not let callers read whether an app is paused. */
-function ignoreDenial(error: HoldfastError): void {
-  if (error.code !== 'PERMISSION_DENIED') throw error
 }
 
 /** Programs without metrics need not install, bundle or load prom-client. */

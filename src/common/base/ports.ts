@@ -80,7 +80,7 @@ export const RARE_PATHS = [
   'leadership transferred', // A leader transfers its leadership without need.
   'late checkpoint', // The first checkpoint of a range created by a split is delayed.
   'whole snapshot', // A full snapshot is sent where an incremental one would do.
-  'merge without a node', // A merge starts although a node of its ranges is down or may lag.
+  'merge without a node', // A merge starts although a node of its ranges is down.
 ] as const
 
 export type RarePath = (typeof RARE_PATHS)[number]

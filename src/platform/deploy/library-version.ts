@@ -8,8 +8,8 @@ export function isNewerLibrary(version: string, other: string): boolean {
 }
 
 /**
- * Says why a release that was built for this version of Holdfast can no longer run, or returns null if it can. Only
- * manifests of 0.3 have no version.
+ * Says why a release that was built for this version of Holdfast can no longer run, or returns null if it can. A manifest
+ * without a version is older than 0.4, which left such releases in the list of an app.
  */
 export function outdatedReleaseProblem(version = '0.3'): string | null {
   if (!isNewerLibrary(OLDEST_SUPPORTED, version)) return null

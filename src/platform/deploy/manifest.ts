@@ -23,7 +23,7 @@ export interface ManifestType extends EntityTypeRow {
 
 /** What a release defines. Runners and deployers read this, because they never load user code themselves. */
 export interface Manifest {
-  /** The major and minor version of Holdfast that has loaded the release. Holdfast 0.3 did not record it. */
+  /** The major and minor version of Holdfast that has loaded the release. See `outdatedReleaseProblem`. */
   readonly libraryVersion?: string
   readonly types: readonly ManifestType[]
   readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]

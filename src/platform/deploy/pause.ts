@@ -93,7 +93,7 @@ async function resumeDeployedCopy(context: DeployContext, home: HomeRow, ifVersi
       { put: deployKeys.home(app), value: { ...home, firstGeneration: generation } satisfies HomeRow, ifVersion },
     ],
   )
-  // The app is resumed even if its release does not start, as one of Holdfast 0.3 cannot.
+  // The app is resumed even if its release does not start.
   return waitForRollout(context, spec).catch((error: HoldfastError) => [error.message])
 }
 

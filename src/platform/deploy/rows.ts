@@ -114,7 +114,7 @@ export interface PlannedHost {
   /** A `stopping` host has been told to stop. A `draining` one has confirmed that it takes no new work. */
   readonly phase: 'starting' | 'ready' | 'stopping' | 'draining'
   readonly httpAddress: string | null
-  /** The secret with which runners tell the host the address of a client. Hosts of Holdfast 0.3 have none. */
+  /** The secret with which runners tell the host the address of a client. It is set once the host is ready. */
   readonly proxyKey?: string
   /** The cluster time at which the host was planned. */
   readonly createdAt: number
@@ -207,7 +207,7 @@ export interface ProcessReport {
   /** A `refused` host was never started, because the runner is out of memory or shutting down. */
   readonly phase: 'starting' | 'ready' | 'exited' | 'refused'
   readonly httpAddress: string | null
-  /** The secret with which runners tell the host the address of a client. Hosts of Holdfast 0.3 have none. */
+  /** The secret with which runners tell the host the address of a client. It is set once the host is ready. */
   readonly proxyKey?: string
   readonly load: HostLoad | null
   readonly exitReason: string | null

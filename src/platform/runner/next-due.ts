@@ -5,7 +5,6 @@
 
 import type { IndexCatalog } from '../../app/model/entity/indexes/catalog.js'
 import { hasIndexWork } from '../../app/model/entity/indexes/progress.js'
-import { needsRetentionBackfill } from '../../app/model/entity/retention.js'
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../app/model/entity/rows.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
@@ -102,7 +101,6 @@ export class DueReader {
       lacksExpiryTimers(record, expireAfterMs)
         ? { atMs: 0, reason: `applying the new expireAfter of ${type}` }
         : NOTHING_DUE,
-      needsRetentionBackfill(category, record) ? { atMs: 0, reason: `upgrading the logs of ${type}` } : NOTHING_DUE,
       timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
     )
     const work = { stamp, due, oldestMs: Math.min(...oldest.flatMap((entry) => (entry ? [entry[0] as number] : []))) }

@@ -24,9 +24,3 @@ export function receiptRow(entity: EntityKey, callId: string, outcome: Uint8Arra
 export function releaseOf({ type, to, id }: PendingMessage): MessageContent {
   return { type, to, name: ':release', args: [id], receipt: 'release' }
 }
-
-/** Returns the run that has made a call, or null if the id is not that of a run's message. See `addMessage`. */
-export function senderOfReceipt(callId: string): { type: string; id: string; sentMs: number } | null {
-  const [, type, id, time] = /^([^/]+)\/(.+)@(\d+)#\d+\.\d+$/s.exec(callId) ?? []
-  return type === undefined || id === undefined ? null : { type, id, sentMs: Number(time) }
-}

@@ -1,5 +1,5 @@
-import type { EntityCategory, EntityDefinition } from './definition.js'
-import { type EntityKey, hash, keys, NO_VALUE, type RowWrite, type ShardRecord } from './rows.js'
+import type { EntityDefinition } from './definition.js'
+import { type EntityKey, hash, keys, NO_VALUE, type RowWrite } from './rows.js'
 
 /** How long the log of a deleted entity is kept if its type has `retention: 'forever'`. */
 const DELETED_LOG_RETENTION_MS = 86_400_000
@@ -23,13 +23,4 @@ export function retentionIndexTime(definition: EntityDefinition, id: string, tim
 /** Returns the write that puts an entry into the retention index, or deletes it if `value` is null. */
 export function retentionIndexRow({ shard, id }: EntityKey, ms: number, value: Uint8Array | null = NO_VALUE): RowWrite {
   return { key: keys.index(shard, 'retention', ms, id), value, dedupKey: `retention ${ms} ${id}` }
-}
-
-/**
- * Whether some logs of a shard may have an expired commit, but no entry in the retention index. Holdfast 0.3 kept the last
- * commit of an idle entity for ever.
- */
-export function needsRetentionBackfill(category: EntityCategory, record: ShardRecord | undefined): boolean {
-  if (category !== 'entity' || !record?.lastCommitAt) return false
-  return record.overrunConsumers !== 0 || record.lacksRetentionEntries === true
 }

@@ -110,8 +110,6 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
-  /** See `needsRetentionBackfill`. */
-  readonly lacksRetentionEntries?: true
   /** The total number of changes that the shard has ever had. See `isChange`. */
   readonly changes?: number
   /** The number of runs with each status and each tag. */
@@ -132,8 +130,6 @@ export interface ShardRecord extends StoredShardSummary {
   readonly sequence: number
   /** The highest definition version that has claimed the shard. See `Router.minVersionOf`. */
   readonly schemaVersion: number
-  /** It is 0 once hosts of Holdfast 0.3 are fenced out (decision 0136). */
-  readonly overrunConsumers?: unknown
 }
 
 /** A message in an entity's outbox. It stays there from the commit that sends it until the commit that settles it. */
@@ -230,10 +226,10 @@ export interface DeadLetterMessage {
 /** A host's registration. It is rewritten only when the host expires or comes back. */
 export interface HostRow {
   readonly address: string
-  /** The cluster to which the host is connected. Hosts of Holdfast 0.3 do not name it. */
-  readonly cluster?: string
-  /** The versions of the host protocol that it serves. Hosts of Holdfast 0.3 do not list them. */
-  readonly protocols?: readonly number[]
+  /** The cluster to which the host is connected. */
+  readonly cluster: string
+  /** The versions of the host protocol that it serves. */
+  readonly protocols: readonly number[]
   readonly entityTypes: readonly {
     readonly type: string
     readonly schemaVersion: number

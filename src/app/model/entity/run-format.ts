@@ -7,7 +7,10 @@ import { entityName } from './rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
 export const RUN_FORMAT = 5
-/** Runs of Holdfast 0.3.0 mark their first commit with `isOrigin`, and not with a version. */
+/**
+ * Holdfast 0.4 let a cluster keep runs that are older than `runFormat`, whose first commit has `isOrigin` instead. They are
+ * recognized only to be refused, because their logs would otherwise look corrupt.
+ */
 const UNMARKED_FORMAT = 3
 
 /** Refuses a run that this release cannot read. Work on many runs skips such a run. */
@@ -17,7 +20,7 @@ export class RunFormatError extends HoldfastError {
     const advice =
       format > RUN_FORMAT
         ? 'upgrade Holdfast in this process'
-        : 'to read, finish or terminate it, use the release of Holdfast that started it; to delete it, run `holdfast workflow delete`'
+        : 'only Holdfast 0.4 can delete it, with `holdfast workflow delete`'
     super('SUSPENDED', `${problem}. The run is unchanged: ${advice}`)
   }
 }

@@ -56,8 +56,6 @@ export class ShardSummary {
   expireAfterMs: number
   failures: StoredShardSummary['failures']
   indexes: StoredShardSummary['indexes']
-  /** The claim sets this. See `needsRetentionBackfill`. */
-  lacksRetentionEntries = false
   #changes: number
   #batches = 0
   /** The indexes that were ready as of the last batch. */
@@ -114,7 +112,6 @@ export class ShardSummary {
       ...(this.historyErasedAt > 0 && { historyErasedAt: this.historyErasedAt }),
       ...(this.tombstonedAt > erasedAt && { tombstonedAt: this.tombstonedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
-      ...(this.lacksRetentionEntries && { lacksRetentionEntries: true as const }),
       ...(this.failures && { failures: this.failures }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common
@@ -178,7 +175,6 @@ export class ShardSummary {
       if (before?.status === after?.status && before?.tagsKey === after?.tagsKey) continue
       this.#count(before, -1)
       this.#count(after, 1)
-      this.#maybeClearTaskCounts()
     }
     const rowsMax = listingChanges.reduce((sum, change) => sum + indexRowsMaxOf(change), 0)
     for (const [entryId, buffered] of this.#buffered) {
@@ -189,12 +185,6 @@ export class ShardSummary {
       write(entryId, buffered.entry, NO_VALUE)
     }
     return [...rows.values()]
-  }
-
-  /** Only open runs count toward tasks. The deletion of one in an earlier format cannot tell which those were. */
-  #maybeClearTaskCounts(): void {
-    if (this.#counts.has('running') || this.#counts.has('stuck')) return
-    for (const name of this.#counts.keys()) if (name.includes('@')) this.#counts.delete(name)
   }
 
   #count(listing: Listing | null, delta: number): void {

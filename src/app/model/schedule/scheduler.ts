@@ -109,7 +109,7 @@ function onSettled(ctx: SchedulerContext, { type, to, name, args }: PendingMessa
   }
 }
 
-export function endRun(ctx: SchedulerContext, runName: string, status: RunStatus, error?: string): void {
+function endRun(ctx: SchedulerContext, runName: string, status: RunStatus, error?: string): void {
   const open = findOpenRun(ctx, runName)
   if (open === null) return
   const run = { ...open.run, status, ...(error && { error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() }) }

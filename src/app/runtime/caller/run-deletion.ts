@@ -4,7 +4,6 @@ import type { StoredCommit } from '../../model/entity/commit.js'
 import { EntityMachine, type LogTail } from '../../model/entity/machine.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, entityName, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
-import { RUN_FORMAT } from '../../model/entity/run-format.js'
 import { decode } from '../../model/entity/values.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { CHILD_ID_PREFIX } from '../../model/workflow/graphs/graph.js'
@@ -22,8 +21,7 @@ const CHILD_CONCURRENCY = 32
 interface StoredRun {
   readonly key: EntityKey
   readonly tail: LogTail
-  readonly isOutdated: boolean
-  /** Undefined if the run is outdated, or if its id has only received calls that were rejected. */
+  /** Undefined if the id has only received calls that were rejected. */
   readonly run: RunState | undefined
   readonly obstacle: Obstacle | null
 }
@@ -32,13 +30,13 @@ interface StoredRun {
 export async function deleteRun(context: AppContext, key: EntityKey, startedAt?: number): Promise<boolean> {
   const stored = await readStoredRun(context, key)
   if (stored === null) return false
-  const { run, isOutdated } = stored
+  const { run } = stored
   if (run !== undefined && run.startedAt !== (startedAt ?? run.startedAt)) throw replacedError(key)
   if (run !== undefined && !hasOutcome(run) && stopOf(run) === undefined)
     throw new RejectedError('INVALID_STATE', `${entityName(key)} is ${run.status}; cancel or terminate it first`)
   await new TreeDeletion(context, stored).run()
   await passTombstones(context)
-  return isOutdated || run !== undefined
+  return run !== undefined
 }
 
 /** Deletes a run after its descendants, so that a deletion that has failed can be repeated. */
@@ -83,7 +81,7 @@ class TreeDeletion {
     await Promise.all(Array.from({ length: ancestor === this.#top ? CHILD_CONCURRENCY : 1 }, deleteRemaining))
   }
 
-  /** Yields the runs that a log has tried to start as children. Messages have the same form in all formats of runs. */
+  /** Yields the runs that a log has tried to start as children. */
   async *#loggedChildren({ key, tail }: StoredRun): AsyncGenerator<EntityKey> {
     const { db, directory } = this.#context
     let oldestRevision = 0
@@ -126,10 +124,9 @@ function descendsFrom({ key, run }: StoredRun, { key: ancestor }: StoredRun): bo
 async function readStoredRun({ db, limits }: AppContext, key: EntityKey): Promise<StoredRun | null> {
   const { tail } = await readEntity(db, key)
   if (tail === null) return null
-  if (tail.snapshot.schemaVersion < RUN_FORMAT) return { key, tail, isOutdated: true, run: undefined, obstacle: null }
   const machine = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, limits)
   const { run } = machine.state as RunEntityState
-  return { key, tail, isOutdated: false, run, obstacle: deletionObstacle(machine) }
+  return { key, tail, run, obstacle: deletionObstacle(machine) }
 }
 
 function replacedError(key: EntityKey): RejectedError {

@@ -2,7 +2,6 @@ import { backoffMs } from '../../../common/base/backoff.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { hasIndexWork } from '../../model/entity/indexes/progress.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import { needsRetentionBackfill } from '../../model/entity/retention.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
@@ -12,7 +11,6 @@ import { PartitionDriver } from '../drivers/consumers/driver.js'
 import { LimiterDriver } from '../drivers/limits/driver.js'
 import { Dispatcher } from '../drivers/runs/dispatcher.js'
 import { RunsDriver } from '../drivers/runs/driver.js'
-import { SchedulerDriver } from '../drivers/schedules/driver.js'
 import type { ShardDriver } from '../owner/activation.js'
 import { BlockingHandlers } from '../owner/blocking-handlers.js'
 import { CpuQuotas } from '../owner/cpu-quotas.js'
@@ -173,8 +171,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   createDriver(shard: Shard): ShardDriver | null {
     const { category } = shard.definition
-    if (category === 'entity') return null
-    if (category === 'scheduler') return new SchedulerDriver(shard)
+    if (category === 'entity' || category === 'scheduler') return null
     if (category === 'limiter') return new LimiterDriver(shard)
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
@@ -301,8 +298,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
-    const needsBackfill = needsExpiryBackfill(slot.definition, record) || needsRetentionBackfill(category, record)
-    if (needsBackfill || (await hasExpiredCommits(this, slot.definition, slot.key)))
+    if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return void (isMine() && this.#ensureClaimed(slot))
     slot.idleAtSequence = record.sequence
   }

@@ -103,8 +103,6 @@ export type LoadPriority = 'soon' | 'last' | 'none'
 /** What protects an erased id against late retries: its own tombstone, or a time that holds for its whole shard. */
 export type ErasureTrace = 'tombstone' | 'erasedAt'
 
-type ErasedLog = Pick<EntityMachine, 'revision' | 'timeMs' | 'listing' | 'pending'>
-
 /** The background work of a workflow or consumer shard, such as dispatching tasks. A driver lives for one claim. */
 export interface ShardDriver {
   /** Called once the claim is committed. */
@@ -447,14 +445,14 @@ export class Activation implements ActiveEntity {
 
   /**
    * Erases a settled entity. `rowKeys` are those of its log, journal and output. Calls that arrive meanwhile wait, and
-   * then see a new entity. `log` describes a run that cannot be loaded.
+   * then see a new entity.
    */
-  erase(rowKeys: readonly RowKey[], trace: ErasureTrace, log: ErasedLog = this.#machine!): void {
-    const { timeMs, listing, revision, pending } = log
+  erase(rowKeys: readonly RowKey[], trace: ErasureTrace): void {
+    const { timeMs, listing, revision, pending } = this.#machine!
     const { shard, id } = this.key
     const rows: RowWrite[] = rowKeys.map((key) => ({ key, value: null }))
     if (pending.wakeAt !== null) rows.push({ key: keys.index(shard, 'timers', pending.wakeAt, id), value: null })
-    if (this.#quarantine !== null || this.#machine === null) rows.push(...suspensionRows(this.key, null))
+    if (this.#quarantine !== null) rows.push(...suspensionRows(this.key, null))
     if (trace === 'tombstone') rows.push(...tombstoneRows(this.key, timeMs))
     if (this.shard.definition.category === 'workflow') rows.push(...this.#countErasedRun(timeMs))
     this.shard.failures.onProgress(id, null)
@@ -478,10 +476,8 @@ export class Activation implements ActiveEntity {
   }
 
   #countErasedRun(lastCommitMs: number): RowWrite[] {
-    const { definition, fence } = this.shard
-    // A run that cannot be loaded may belong to the current generation.
-    const generation =
-      this.#machine === null ? fence.summary.erasedRuns.generation : definition.generationOf?.(this.#machine.state)
+    const { definition } = this.shard
+    const generation = definition.generationOf?.(this.#machine!.state)
     if (generation === undefined) return []
     const expiresAtMs = lastCommitMs + definition.retentionMs
     const rows = countErasedRun(this.shard, { id: this.key.id, generation, expiresAtMs })

@@ -1,7 +1,6 @@
 import type { BatchOperation, Entry } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { EntityCategory, EntityDefinition } from '../../model/entity/definition.js'
-import { needsRetentionBackfill } from '../../model/entity/retention.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
 import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import { ShardSummary } from '../../model/entity/shard-summary.js'
 import { encode } from '../../model/entity/values.js'
@@ -21,11 +20,6 @@ export class FencedError extends Error {
 
 /** A claim is retried because the previous owner's last batches may commit between reading and writing the record. */
 const CLAIM_ATTEMPTS_MAX = 5
-/**
- * A host of Holdfast 0.3 would change states without their index entries, and checks no format that could tell it so.
- * But it iterates over this field before it writes a claim, and so fails on a number (decision 0136).
- */
-const UNREADABLE_BY_0_3 = { overrunConsumers: 0 }
 
 /**
  * Guarantees that a shard has a single writer. An instance represents one claim of the shard by this host.
@@ -42,19 +36,17 @@ export class Fence {
   summary: ShardSummary
   readonly #ports: AppPorts
   readonly #shard: ShardKey
-  readonly #category: EntityCategory
   #schemaVersion: number
   readonly #isWanted = () => !this.hasEnded
   #sequence = 0
   #recordVersion = 0
 
   /** `claimId` must never be reused for another claim. */
-  constructor(ports: AppPorts, shard: ShardKey, claimId: string, { category, schemaVersion }: EntityDefinition) {
+  constructor(ports: AppPorts, shard: ShardKey, claimId: string, { schemaVersion }: EntityDefinition) {
     this.summary = new ShardSummary(shard)
     this.#ports = ports
     this.#shard = shard
     this.claimId = claimId
-    this.#category = category
     this.#schemaVersion = schemaVersion
   }
 
@@ -78,7 +70,6 @@ export class Fence {
       this.#sequence = found?.value.sequence ?? 0
       this.#recordVersion = found?.version ?? 0
       this.summary = new ShardSummary(this.#shard, found?.value)
-      this.summary.lacksRetentionEntries = needsRetentionBackfill(this.#category, found?.value)
       const conflict = await this.#tryCommit([])
       if (conflict === null) return
       found = conflict
@@ -110,8 +101,6 @@ export class Fence {
       sequence: ++this.#sequence,
       schemaVersion: this.#schemaVersion,
       ...this.summary.stored,
-      // The version of runs protects their shards already, and only an old host can finish an old run.
-      ...(this.#category !== 'workflow' && UNREADABLE_BY_0_3),
     }
     const recordKey = keys.shardRecord(this.#shard)
     // The record is the first write, so its range decides a batch that spans ranges, and is never locked by one.

@@ -18,15 +18,7 @@ import { rowTypeOf } from '../base/log.js'
 import type { Activation } from './activation.js'
 import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
 import { redactCommit } from './erasure/redact.js'
-import {
-  type CleanedShard,
-  exclusively,
-  pages,
-  type StoredRow,
-  sharedDelete,
-  spanUnder,
-  write,
-} from './erasure/rows.js'
+import { type CleanedShard, exclusively, pages, type StoredRow, sharedDelete, write } from './erasure/rows.js'
 import { tombstoneKey } from './erasure/tombstones.js'
 import { recordKey } from './idempotency.js'
 import type { HostServices } from './services.js'
@@ -48,7 +40,6 @@ export function startLogCleaner(shard: CleanedShard): () => void {
     try {
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard)), startedMs).run()
-      if (summary.lacksRetentionEntries) await backfillRetention(shard)
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
       const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
@@ -90,22 +81,6 @@ async function backfillExpiry(shard: CleanedShard): Promise<void> {
   }
   if (shard.phase !== 'owned') return
   shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs
-  shard.commits.add([])
-}
-
-/** Gives each entity an entry in the retention index, as if it had just committed. */
-async function backfillRetention(shard: CleanedShard): Promise<void> {
-  const rowOf = (id: string) =>
-    retentionIndexRow({ shard: shard.key, id }, retentionIndexTime(shard.definition, id, shard.nowMs()))
-  const expiring = Number.isFinite(shard.definition.retentionMs)
-    ? pages(shard, spanUnder(keys.index(shard.key, 'all')))
-    : []
-  for await (const page of expiring) {
-    for (const { key } of page) write(shard, [rowOf(key[2] as string)])
-    await shard.commits.flushed()
-  }
-  if (shard.phase !== 'owned') return
-  shard.fence.summary.lacksRetentionEntries = false
   shard.commits.add([])
 }
 

@@ -9,7 +9,7 @@ import { coalesced } from '../base/timing.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
 import type { Incarnation } from './incarnation.js'
 import { PauseFollower } from './pause-follower.js'
-import { type Registry, readRegistry, registryChange } from './registry.js'
+import { hostsOfCluster, type Registry, readRegistry, registryChange } from './registry.js'
 
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
@@ -27,11 +27,6 @@ export async function readAppRegistry(db: Holdfast, app: string) {
     },
   )
   return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes, indexes }
-}
-
-/** A copy of an app lists the hosts of the original. A call that reached one of them would change the original. */
-function hostsOfCluster(hosts: Registry['hosts'], cluster: string) {
-  return [...hosts].filter(([, host]) => (host.cluster ?? cluster) === cluster)
 }
 
 /**
@@ -111,7 +106,7 @@ export class Directory {
   }
 
   /** Writes a heartbeat. It also registers the host if it is new, or if another host has marked it as expired. */
-  async publish(name: string, row: HostRow, heartbeat: HeartbeatRow): Promise<void> {
+  async publish(name: string, row: Omit<HostRow, 'cluster'>, heartbeat: HeartbeatRow): Promise<void> {
     if (this.#hasWithdrawn) return
     this.self = name
     this.#cluster ??= await clusterIdOf(this.#ports.db)

@@ -9,7 +9,7 @@ import type { HoldfastError } from '../../../common/base/errors.js'
 import { keys } from '../../model/entity/rows.js'
 import { readRegistry } from './registry.js'
 
-/** Why an app is paused. An app of Holdfast 0.3, or one whose home row was not copied, is `unrecorded`. */
+/** Why an app is paused. One whose home row was not copied is `unrecorded`. */
 export type Pause =
   | { readonly reason: 'copy'; readonly from: string }
   | { readonly reason: 'unrecorded' | NonNullable<HomeRow['pausedBy']> }
@@ -67,7 +67,7 @@ export function causeOfPause(pause: Pause): string {
     case 'copy':
       return `it was copied or restored from cluster ${pause.from}`
     case 'unrecorded':
-      return 'it may be a copy, because its data names no cluster, as after an upgrade from Holdfast 0.3'
+      return 'it may be a copy, because its data names no cluster'
     case 'recovery':
       return 'the cluster was recovered from a lost majority, and may have forgotten finished work'
     case 'recovery under load':

@@ -1,20 +1,18 @@
 /** Keeps processes apart that have no version of the host protocol in common (decision 0117). */
+import { clusterIdOf } from '../../../client/cluster-id.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type HostRow, keys } from '../../model/entity/rows.js'
 import { type Failure, failure, HOST_PROTOCOL_VERSION } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { HOST_EXPIRY_MS } from './failure-detector.js'
-import { readRegistry } from './registry.js'
+import { hostsOfCluster, readRegistry } from './registry.js'
 
-/** What a host speaks whose registration does not say so. */
-const PROTOCOLS_OF_0_3 = [4]
-
-export function speaksOurProtocol({ protocols = PROTOCOLS_OF_0_3 }: HostRow): boolean {
+export function speaksOurProtocol({ protocols }: HostRow): boolean {
   return protocols.includes(HOST_PROTOCOL_VERSION)
 }
 
 /** Says why this process cannot use a host, and which of the two must be upgraded. */
-export function describeMismatch(name: string, { protocols = PROTOCOLS_OF_0_3 }: HostRow): string {
+export function describeMismatch(name: string, { protocols }: HostRow): string {
   const problem = `host ${name} speaks version ${protocols.join(' or ')} of the host protocol, and this process version ${HOST_PROTOCOL_VERSION}`
   return `${problem}; ${adviceFor({ isHostOlder: Math.max(...protocols) < HOST_PROTOCOL_VERSION })}`
 }
@@ -39,7 +37,8 @@ function adviceFor({ isHostOlder }: { isHostOlder: boolean }): string {
  */
 export async function rejectIncompatibleHosts({ db, clock }: Pick<AppPorts, 'db' | 'clock'>, app: string) {
   const { hosts } = await readRegistry(db, app)
-  const incompatible = [...hosts].filter(([, row]) => row.silentSinceMs === null && !speaksOurProtocol(row))
+  const local = hostsOfCluster(hosts, await clusterIdOf(db))
+  const incompatible = local.filter(([, row]) => row.silentSinceMs === null && !speaksOurProtocol(row))
   // Nobody has expired the app's last hosts if they were killed, so only a new heartbeat shows that one is running.
   const rejectIfRunning = async (name: string, row: HostRow) => {
     const before = await db.getEntry(keys.heartbeat(app, name))

@@ -40,3 +40,8 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   }
   return { hosts, entityTypes, indexes, version: markerVersion }
 }
+
+/** A copy of an app lists the hosts of the original. A call that reached one of them would change the original. */
+export function hostsOfCluster(hosts: Registry['hosts'], cluster: string) {
+  return [...hosts].filter(([, host]) => host.cluster === cluster)
+}

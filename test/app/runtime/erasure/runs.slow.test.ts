@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { check, fn, limit, workflow } from '../../../../src/app/index.js'
+import { fn, limit, workflow } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
-import { keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
+import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
 import { simulate } from '../../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
@@ -102,10 +102,7 @@ describe('deleting runs of another format', () => {
     await clock.sleep('1s')
     await hosts[0]!.close()
     for (const type of ['nap', 'echo']) {
-      for await (const { key, value } of db.scan<StoredCommit | null>({
-        prefix: keys.shardRecord(['test', type, 0]),
-      })) {
-        if (String((key as RowKey)[1]) === 'descendants') await db.delete(key)
+      for await (const { key, value } of db.scan<StoredCommit | null>({ prefix: keys.shardRecord(['test', type, 0]) })) {
         if (value?.runFormat) await db.put(key, { ...value, runFormat: format }, { codec: 'msgpack' })
         if ((key as RowKey)[3] === 'state') await db.put(key, { ...value, schemaVersion: format }, { codec: 'msgpack' })
       }
@@ -113,20 +110,13 @@ describe('deleting runs of another format', () => {
     await hosts[0]!.restart()
   }
 
-  it('leaves nothing of those of 0.3.0, and frees their ids and permits', () =>
+  it.each([
+    ['an earlier release', 3, /format 3.*only Holdfast 0.4 can delete it/],
+    ['a later release', 99, /format 99.*upgrade Holdfast/],
+  ])('is refused for %s, which may have rows that this one does not know', (_, format, refusal) =>
     scenario(runs, async (fixture) => {
-      const { app, cluster } = fixture
-      await storeRuns(fixture, 3)
-      expect(await app.listRuns({ workflow: nap }).delete()).toBe(2)
-      expect(await rowsWith(cluster.db)).toEqual([])
-      expect(await cluster.db.get<ShardRecord>(keys.shardRecord(['test', 'nap', 0]))).not.toHaveProperty('counts')
-      expect(await check(cluster.db, 'test')).toMatchObject({ problems: [], warnings: [] })
-      expect(await errorOf(app.invoke(nap, 1, { id: 'done' }))).toBe('no error')
-    }))
-
-  it('is refused for a later release, which may have rows that this one does not know', () =>
-    scenario(runs, async (fixture) => {
-      await storeRuns(fixture, 99)
-      expect(await errorOf(fixture.app.getRun(nap, 'done').delete())).toMatch(/format 99.*upgrade Holdfast/)
-    }))
+      await storeRuns(fixture, format)
+      expect(await errorOf(fixture.app.getRun(nap, 'done').delete())).toMatch(refusal)
+    }),
+  )
 })

@@ -79,7 +79,7 @@ describe('a connection to a host', () => {
 })
 
 /** Replaces the fixture's host with the registration of one that speaks other versions. */
-async function registerOtherHost({ cluster: { db }, hosts: [host] }: Fixture, protocols: number[] | undefined) {
+async function registerOtherHost({ cluster: { db }, hosts: [host] }: Fixture, protocols: number[]) {
   const row = await db.get<HostRow>(keys.hosts('test', host!.host!))
   await host!.close()
   await db.batch([
@@ -90,7 +90,7 @@ async function registerOtherHost({ cluster: { db }, hosts: [host] }: Fixture, pr
 }
 
 describe.each([
-  ['0.3.0', undefined, UPGRADE_HOSTS],
+  ['an earlier release', [HOST_PROTOCOL_VERSION - 1], UPGRADE_HOSTS],
   ['a later release', [NEWER], UPGRADE_CALLER],
 ])('a host of %s', (_, protocols, advice) => {
   it('is named in the error of a call', () =>

@@ -22,7 +22,7 @@ async function storeRuns({ app, cluster: { db, clock }, hosts, addHost }: Scenar
 }
 
 describe.each([
-  ['of 0.3.0', { isOrigin: true }, /SUSPENDED.*format 3.*use the release of Holdfast that started it/],
+  ['of an earlier release', { isOrigin: true }, /SUSPENDED.*format 3.*only Holdfast 0.4 can delete it/],
   ['of a later release', { runFormat: 99 }, /format 99.*upgrade Holdfast|newer version than its host/],
 ])('a run in the format %s', (_, marker, refusal) => {
   it('is refused by every call, with advice', () =>

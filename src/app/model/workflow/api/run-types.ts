@@ -178,8 +178,8 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   terminate(): Promise<void>
   /**
    * Permanently deletes a run that has ended, with its history, journal, output, large values and child runs. Resolves
-   * with false if there was no such run. It waits for a run that is just ending, and is safe to repeat. It also deletes
-   * runs that Holdfast 0.3 has stored, even open ones. It needs the permission `repair` for each workflow involved.
+   * with false if there was no such run. It waits for a run that is just ending, and is safe to repeat. It needs the
+   * permission `repair` for each workflow involved.
    *
    * @throws RejectedError `INVALID_STATE` if the run is open; cancel or terminate it first.
    * @throws HoldfastError `FAILED_PRECONDITION` if a child is open or a message is undelivered after the app's timeout.

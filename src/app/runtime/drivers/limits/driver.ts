@@ -1,35 +1,30 @@
 import type { Step } from '../../../model/entity/machine.js'
-import type { EntityKey, PendingMessage, RowWrite } from '../../../model/entity/rows.js'
+import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
 import {
   changedSettings,
   type LimiterContext,
   type LimiterDefinition,
   needsRefill,
   refill,
-  release,
   withEffects,
 } from '../../../model/limit/limiter.js'
-import { type Position, parsePermitName } from '../../../model/limit/protocol.js'
+import type { Position } from '../../../model/limit/protocol.js'
 import type { Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
-import type { Failure } from '../../base/messages.js'
 import type { Activation, ShardDriver } from '../../owner/activation.js'
 import { allEntities } from '../../owner/log-cleaner.js'
 import type { Shard } from '../../owner/shard.js'
 import { overflowOf } from '../../storage/inspect/limits.js'
-import { isOutdatedRun } from '../runs/outdated-runs.js'
 
 /**
  * Does the reads that the limiters of one shard need: it moves waiters from their rows to the front of the queue, and
- * applies the numbers of a new deploy to limiters that nobody calls. It also frees the permits of outdated runs.
+ * applies the numbers of a new deploy to limiters that nobody calls.
  */
 export class LimiterDriver implements ShardDriver {
   readonly #shard: Shard
   readonly #definition: LimiterDefinition
   /** For each limiter whose rows are being read, the changes to them that the read may miss. */
   readonly #refills = new Map<string, RowWrite[]>()
-  /** The holders that each limiter had when it was loaded. Their runs are read only once somebody has to wait. */
-  readonly #uncheckedHolders = new WeakMap<Activation, readonly string[]>()
 
   constructor(shard: Shard) {
     this.#shard = shard
@@ -46,28 +41,6 @@ export class LimiterDriver implements ShardDriver {
   onChange(activation: Activation, step: Step | 'loaded'): void {
     if (step !== 'loaded') this.#refills.get(activation.key.id)?.push(...step.rows)
     this.#maybeRefill(activation)
-    if (step === 'loaded') this.#uncheckedHolders.set(activation, [...stateOf(activation).holders.keys()])
-    const holders = this.#uncheckedHolders.get(activation)
-    if (holders === undefined || stateOf(activation).queue.front.length === 0) return
-    this.#uncheckedHolders.delete(activation)
-    this.#releaseOutdated(activation.key, holders).catch(this.#shard.end)
-  }
-
-  onUndelivered({ key }: Activation, grant: PendingMessage, { code }: Failure): void {
-    if (code === 'SUSPENDED') this.#declineIfOutdated(key, grant).catch(this.#shard.end)
-  }
-
-  async #releaseOutdated({ id }: EntityKey, holders: readonly string[]): Promise<void> {
-    for (const name of holders) {
-      if (!(await isOutdatedRun(this.#shard, parsePermitName(name)))) continue
-      this.#step(await this.#shard.load(id), (ctx) => release(ctx, name, {}))
-    }
-  }
-
-  async #declineIfOutdated({ id }: EntityKey, grant: PendingMessage): Promise<void> {
-    if (!(await isOutdatedRun(this.#shard, { workflow: grant.type, id: grant.to }))) return
-    const activation = await this.#shard.load(id)
-    activation.settleMessage(grant, { reply: false })
   }
 
   async #applySettings(): Promise<void> {

@@ -1,6 +1,5 @@
 /** Deletes the rows of one run, when its retention has passed or when a caller asks for it. */
 import { keys, type RowKey } from '../../../model/entity/rows.js'
-import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { journalKeys } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
 import type { RunEntityState } from '../../../model/workflow/state/run.js'
@@ -19,7 +18,6 @@ import {
 } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
 import { eraseValuesOf } from '../values/sweep.js'
-import { maybeEraseOutdatedRun } from './erase-outdated-run.js'
 import { trimOutput } from './output-store.js'
 import { ERASED_ROWS_MAX, readKeys } from './read-keys.js'
 
@@ -40,9 +38,7 @@ export async function deleteRun(shard: Shard, { id, revision, timeMs }: DeleteRu
   }
   const activation = await shard.load(id)
   const isErased =
-    tail.snapshot.schemaVersion < RUN_FORMAT
-      ? await maybeEraseOutdatedRun(shard, key, tail)
-      : activation.requireMachine().revision === revision && (await maybeErase(shard, activation, 'tombstone'))
+    activation.requireMachine().revision === revision && (await maybeErase(shard, activation, 'tombstone'))
   if (!isErased) return RUN_IN_USE
   await eraseValuesOf(shard, id, version)
   return null

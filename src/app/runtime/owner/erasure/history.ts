@@ -9,7 +9,6 @@ import { rowsOldestFirst } from '../../base/log.js'
 import type { Obstacle } from '../../base/messages.js'
 import { readRetentionHolds } from '../consumer-holds.js'
 import { readLiveState } from '../live/loop.js'
-import { eraseOrphanedReceipts } from './receipts.js'
 import { redactCommit } from './redact.js'
 import { type CleanedShard, eraseLog, eraseRecords, findRetentionEntries, pages, sharedDelete, write } from './rows.js'
 
@@ -32,7 +31,6 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   await shard.commits.flushed()
   if (await hasRowsUpTo(shard, keys.index(shard.key, 'deadLetters', id), upTo))
     return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key[0]}`
-  await eraseOrphanedReceipts(shard, key)
   if (latest === 0) {
     await recordErasure(shard)
     return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)

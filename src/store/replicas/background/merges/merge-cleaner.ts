@@ -2,8 +2,8 @@ import { descriptorBytes } from '../../../../common/base/descriptor.js'
 import { META_RANGE } from '../../../../common/base/ids.js'
 import { MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
 import { limitToOneMessage } from '../../node/index/meta-publisher.js'
+import { lastKnownRangeOf } from '../../replica/last-known-range.js'
 import type { Replica } from '../../replica/replica.js'
-import { lastKnownRangeOf } from '../../replica/vacated.js'
 import { type MergeDeps, propose } from './deps.js'
 
 type MergeCleanerDeps = Pick<MergeDeps, 'limits' | 'replicas' | 'index' | 'markActive'> & {

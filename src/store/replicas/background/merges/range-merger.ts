@@ -6,7 +6,6 @@ import type { MergeMessage, MergeOfferMessage, RetireRequestMessage } from '../.
 import type { Replica } from '../../replica/replica.js'
 import { type MergeDeps, propose } from './deps.js'
 import { EmptyRanges } from './empty-ranges.js'
-import { LegacyMergeGuards } from './legacy-guards.js'
 import { SealedRanges } from './sealed-ranges.js'
 
 /** For how long a range turns new transactions away, so that the open ones can end. */
@@ -45,7 +44,6 @@ export class RangeMerger {
   readonly #deps: MergeDeps
   readonly #empty: EmptyRanges
   readonly #sealed: SealedRanges
-  readonly #legacyGuards: LegacyMergeGuards
   readonly #preparing = new Map<Replica, Preparation>()
   readonly #offers = new WeakMap<Replica, Offers>()
 
@@ -54,7 +52,6 @@ export class RangeMerger {
       to === deps.self ? this.handleMessage(to, message) : deps.send(to, message)
     this.#deps = { ...deps, send }
     this.#empty = new EmptyRanges(deps)
-    this.#legacyGuards = new LegacyMergeGuards(deps)
     this.#sealed = new SealedRanges(this.#deps)
   }
 
@@ -79,7 +76,6 @@ export class RangeMerger {
 
   /** Makes this round's offers, and picks up the merges that former leaders have begun. */
   startRound(replicas: Iterable<Replica>): void {
-    this.#legacyGuards.startRound()
     for (const replica of replicas) {
       if (!replica.isLeader) continue
       this.#sealed.discover(replica)
@@ -110,7 +106,6 @@ export class RangeMerger {
     const offers = this.#offersOf(replica)
     offers.rounds++
     if (random.next() >= (offers.rounds <= OFFER_CHANCE.firstRounds ? OFFER_CHANCE.atFirst : OFFER_CHANCE.later)) return
-    if (!this.#legacyGuards.mayBeAbsorbed(right)) return
     offers.lastMs = monotonicMs()
     for (const { node } of left.replicas) send(node, { type: 'mergeOffer', range: left.range, right, gcThreshold })
   }
@@ -139,7 +134,7 @@ export class RangeMerger {
     const { index, monotonicMs } = this.#deps
     if (!replica.isLeader || !this.#isEnabled || this.isPreparing(replica) || index.isAbsorbed(offer.right)) return
     if (monotonicMs() - this.#offersOf(replica).lastMs < OFFER_VALID_MS) return
-    if (this.#hasNodeDown(replica.descriptor) || !this.#legacyGuards.mayAbsorb(replica)) return
+    if (this.#hasNodeDown(replica.descriptor)) return
     this.#prepare(replica, from, offer)
   }
 

@@ -15,8 +15,8 @@ import { configurationOf, isSoleVoter } from '../../base/configuration.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
 import type { SnapshotOfferMessage } from '../../base/ports.js'
 import { NO_PROGRESS, snapshotSlices } from '../../base/state/slices.js'
+import { lastKnownRangeOf } from '../../replica/last-known-range.js'
 import type { Replica } from '../../replica/replica.js'
-import { lastKnownRangeOf, vacatedByRemoval } from '../../replica/vacated.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import { EMPTY_RAFT_STATE, LOG_START, placeholderBookkeeping, type ReplicaFactory } from './factory.js'
@@ -118,8 +118,6 @@ export class ReplicaLifecycle {
   readonly #removing = new Map<RangeId, Replica>()
   /** The ranges whose voter `createSplitVoter` is writing to the WAL. A split must not create it too. */
   readonly #pendingVoters = new Set<RangeId>()
-  /** The ranges of the replicas that were removed since startup, and whose tombstones have no span. */
-  readonly #removedWithoutSpan = new Map<RangeId, KnownRange>()
   readonly #orphanedData: OrphanedData
   readonly #lostOutcomes: LostOutcomes
   /**
@@ -156,14 +154,12 @@ export class ReplicaLifecycle {
   /** The ranges of which this node has only a tombstone, as far as their spans are known. */
   removedRanges(): KnownRange[] {
     const { wal, replicas } = this.#deps
-    const known = new Map(this.#removedWithoutSpan)
-    for (const [range, vacated] of wal.vacated) known.set(range, { range, ...vacated })
-    return [...known.values()].filter(({ range }) => !replicas.has(range) && !this.#removing.has(range))
+    const known = [...wal.vacated].map(([range, vacated]) => ({ range, ...vacated }))
+    return known.filter(({ range }) => !replicas.has(range) && !this.#removing.has(range))
   }
 
   /** Call this once the WAL has dropped the range's tombstone. */
   forget(range: RangeId): void {
-    this.#removedWithoutSpan.delete(range)
     // `recovered` never changes, so the old log of such a range must not look as if it awaited a split.
     if (!this.#deps.wal.recovered.has(range)) this.#minReplicaIds.delete(range)
   }
@@ -256,9 +252,8 @@ export class ReplicaLifecycle {
     const { range, id } = replica
     if (this.#deps.replicas.get(range) !== replica) return
     this.#deps.logger.log('info', 'replica removed', { range, replica: id })
-    const vacated = vacatedByRemoval(replica)
     const known = lastKnownRangeOf(replica)
-    if (vacated === null && known !== null) this.#removedWithoutSpan.set(range, known)
+    const vacated = known && { span: known.span, generation: known.generation }
     this.#deps.replicas.delete(range)
     replica.remove()
     if (range === META_RANGE && !successors?.items.length) this.#deps.index.replace([])
