@@ -4,6 +4,6 @@ killedBy:
   test: test/app/runtime/erasure/history
   title: does not run the retry of a call with a timed key on a living entity
 edits:
-  - file: src/app/runtime/owner/search.ts
+  - file: src/app/runtime/owner/calls/log-search.ts
     text: 'new Set(erased.calls)'
-    replacement: 'new Set()'
+    replacement: 'new Set<number>()'

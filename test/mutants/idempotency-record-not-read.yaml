@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/entities/idempotency
   title: runs a call once, however many commits follow and whichever process retries it
 edits:
-  - file: src/app/runtime/owner/search.ts
+  - file: src/app/runtime/owner/calls/deduplicator.ts
     text: |-
-      return found === null || recent.mayHaveRun({ id: call.id, issuedAt: 0 }, searchedUpTo)
+      return searchResult === null || this.#recent.mayHaveRun({ id: call.id, issuedAt: 0 }, searchResult.upToRevision)
     replacement: |-
-      return recent.has(call.id)
+      return this.#recent.has(call.id)

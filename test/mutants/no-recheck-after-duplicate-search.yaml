@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/entities/idempotency
   title: a call runs once if the log is searched for two of its attempts together
 edits:
-  - file: src/app/runtime/owner/search.ts
+  - file: src/app/runtime/owner/calls/deduplicator.ts
     text: |-
-      if (found?.has(call.id)) return false
+      if (this.#needsSearch(call, searchResult)) return NEEDS_READ
     replacement: |-
-      if (found !== null) return false
+      if (searchResult === null && this.#needsSearch(call, searchResult)) return NEEDS_READ

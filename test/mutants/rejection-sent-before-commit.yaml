@@ -4,10 +4,10 @@ killedBy:
   test: test/app/runtime/entities/commit-faults
   title: a rejection is not sent before it is committed
 edits:
-  - file: src/app/runtime/owner/activation.ts
+  - file: src/app/runtime/owner/calls/serve-calls.ts
     text: |-
-      this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+      shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
     replacement: |-
       const isRejection = (outcome: Uint8Array) => Buffer.from(outcome).includes('rejected')
           if (outcomes.every(isRejection)) return respond({ type: 'outcomes', outcomes })
-          this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+          shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))

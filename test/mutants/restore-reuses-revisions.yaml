@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/entities/restore
   title: does not reuse the revisions of its purged log
 edits:
-  - file: src/app/runtime/owner/restore.ts
+  - file: src/app/runtime/owner/repairs/restore.ts
     text: |-
       if (tail === null) machine
     replacement: |-

@@ -4,6 +4,6 @@ killedBy:
   test: test/app/runtime/erasure/history
   title: does not run the retry of a call with a timed key on a deleted entity
 edits:
-  - file: src/app/runtime/owner/activation.ts
+  - file: src/app/runtime/owner/calls/deduplicator.ts
     text: 'this.#tombstoneMs ??= ms'
     replacement: 'this.#tombstoneMs ??= 0 * ms'

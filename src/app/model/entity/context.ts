@@ -12,14 +12,7 @@ import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
 import { presentAfter } from './presence.js'
-import {
-  type EntityKey,
-  entityName,
-  type MessageContent,
-  type PendingMessage,
-  type RowWrite,
-  type UseCounts,
-} from './rows.js'
+import { type EntityKey, entityName, type MessageContent, type PendingMessage, type RowWrite } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
@@ -31,7 +24,7 @@ interface ContextEntity {
   readonly exists: boolean
   readonly nextRevision: number
   readonly pending: PendingWork
-  readonly erasedRuns: UseCounts
+  readonly driverData: unknown
   changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
@@ -51,8 +44,8 @@ export interface Sender {
   send(message: MessageContent): void
   /** The host's definition of the entity's type. */
   readonly definition: EntityDefinition
-  /** See `StoredShardSummary.erasedRuns`. */
-  readonly erasedRuns: UseCounts
+  /** What the shard's driver has provided for the current call. See `ShardDriver.dataForCall`. */
+  readonly driverData: unknown
   /** Where the entity is stored. */
   readonly key: EntityKey
   /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
@@ -149,7 +142,7 @@ export class HandlerContext {
       revision: entity.nextRevision,
       definition: entity.definition,
       key: entity.key,
-      erasedRuns: entity.erasedRuns,
+      driverData: entity.driverData,
       write: (row: RowWrite) => void this.#draft.rows.push(row),
       outboxBytes: messageBytes - (settled?.bytes ?? 0) + commitBytes,
       commitBytes,

@@ -22,7 +22,6 @@ import { schemaMap } from './schema.js'
 import { isTimerHandlerName, parseTimerName } from './timers.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
 import { type ViewDefinition, viewMap } from './view.js'
-import type { ExpectedRun } from './visitor.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -50,12 +49,6 @@ export interface EntityDefinition {
   /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
   readonly backfills?: readonly Backfill[]
   readonly indexes: readonly IndexSpec[]
-  /** For a workflow, the row `keys.salt`. It keeps idempotency keys apart from those of other clusters. */
-  readonly salt?: string
-  /** For a workflow, returns `RunState.generation`. */
-  readonly generationOf?: (state: unknown) => number | undefined
-  /** For a workflow, returns a rejection if the state has another run than a call expects. */
-  readonly checkExpectedRun?: (state: unknown, id: string, expected: ExpectedRun) => Outcome | null
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>

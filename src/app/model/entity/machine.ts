@@ -35,7 +35,6 @@ import { validateArguments } from './schema.js'
 import { deadLetterRow, decideSettlement } from './settlement.js'
 import type { ListingChange } from './shard-summary.js'
 import { EXPIRY_TIMER, toStoredTimer } from './timers.js'
-import { NO_USES } from './use-counts.js'
 import { decodeArguments, encode, encodeChecked } from './values.js'
 import type { TimeLimit, ViewCall } from './view.js'
 import type { ExpectedRun, Visitor } from './visitor.js'
@@ -138,8 +137,8 @@ export class EntityMachine {
   createdRevision: number | null = null
   /** See `Snapshot.lastRestore`. */
   lastRestore: Snapshot['lastRestore']
-  /** The shard's `erasedRuns` as of the current call. */
-  erasedRuns = NO_USES
+  /** See `Sender.driverData`. */
+  driverData: unknown
   /** See `ShardIndexes.inService`. Null unless the machine runs on its shard's owner. */
   shardIndexes: { readonly inService: readonly IndexSpec[] } | null = null
   readonly #log = new LogWriter()

@@ -102,7 +102,7 @@ export interface StoredShardSummary {
   readonly tombstonedAt?: number
   /** Counts the ids of erased runs, so that a later run with such an id gets other idempotency keys. */
   readonly erasedRuns?: UseCounts
-  /** `erasedRuns` as of a recent restore. It is 'expired' while its rows are being deleted. See frozen-counts.ts. */
+  /** `erasedRuns` as of a recent restore. It is 'expired' while its rows are being deleted. See erased-runs.ts. */
   readonly frozenRuns?: UseCounts | 'expired' | undefined
   /** When the history of any entity was last erased on request. Unlike a tombstone, this never expires. */
   readonly historyErasedAt?: number

@@ -1,16 +1,8 @@
 import { readinessWrites } from './indexes/rows.js'
 import type { AppLimits } from './limits.js'
+
 import type { Listing } from './listing.js'
-import {
-  keys,
-  NO_VALUE,
-  type RowWrite,
-  type RunIndexEntry,
-  type ShardKey,
-  type StoredShardSummary,
-  type UseCounts,
-} from './rows.js'
-import { NO_USES, withUse } from './use-counts.js'
+import { keys, NO_VALUE, type RowWrite, type RunIndexEntry, type ShardKey, type StoredShardSummary } from './rows.js'
 
 /** An index entry that has been buffered in the shard record for this many batches is written out as a row. */
 const BATCHES_MAX = 32
@@ -50,7 +42,8 @@ export class ShardSummary {
   erasedAt: number
   tombstonedAt: number
   purgedRevision: number
-  erasedRuns: UseCounts
+  /** This and `frozenRuns` belong to the shard's driver. The summary only stores them. */
+  erasedRuns: StoredShardSummary['erasedRuns']
   frozenRuns: StoredShardSummary['frozenRuns']
   historyErasedAt: number
   expireAfterMs: number
@@ -71,7 +64,7 @@ export class ShardSummary {
       lastCommitAt = 0,
       changes = 0,
       erasedAt = 0,
-      erasedRuns = NO_USES,
+      erasedRuns,
       frozenRuns,
       historyErasedAt = 0,
       tombstonedAt = 0,
@@ -107,7 +100,7 @@ export class ShardSummary {
       changes: this.#changes,
       ...(this.indexes && { indexes: this.indexes }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
-      ...(this.erasedRuns !== NO_USES && { erasedRuns: this.erasedRuns }),
+      ...(this.erasedRuns && { erasedRuns: this.erasedRuns }),
       ...(this.frozenRuns && { frozenRuns: this.frozenRuns }),
       ...(this.historyErasedAt > 0 && { historyErasedAt: this.historyErasedAt }),
       ...(this.tombstonedAt > erasedAt && { tombstonedAt: this.tombstonedAt, purgedRevision }),
@@ -125,14 +118,6 @@ export class ShardSummary {
     const after = this.indexes?.ready ?? before
     this.#readyIndexes = after
     return before === after ? [] : readinessWrites(this.#shard, { before, after })
-  }
-
-  /**
-   * Makes sure that the next run with this id gets another ordinal. That already holds if the run has started in an earlier
-   * generation, so retention starts at most one generation per retention period.
-   */
-  onRunErased(id: string, generation: number): void {
-    if (generation === this.erasedRuns.generation) this.erasedRuns = withUse(this.erasedRuns, id)
   }
 
   /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */

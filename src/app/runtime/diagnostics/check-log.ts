@@ -12,7 +12,7 @@ import type { EntityKey, PendingMessage, Snapshot } from '../../model/entity/row
 import { emptySnapshotBefore } from '../../model/entity/run-format.js'
 import { toStoredTimer } from '../../model/entity/timers.js'
 import { decode } from '../../model/entity/values.js'
-import { hasRecord } from '../owner/idempotency.js'
+import { hasRecord } from '../owner/calls/idempotency.js'
 
 /** An entity's state, with the version and the number of backfills that it has. */
 export interface CheckedState {

@@ -11,9 +11,10 @@ import { PartitionDriver } from '../drivers/consumers/driver.js'
 import { LimiterDriver } from '../drivers/limits/driver.js'
 import { Dispatcher } from '../drivers/runs/dispatcher.js'
 import { RunsDriver } from '../drivers/runs/driver.js'
-import type { ShardDriver } from '../owner/activation.js'
+import type { Activation } from '../owner/activation.js'
 import { BlockingHandlers } from '../owner/blocking-handlers.js'
 import { CpuQuotas } from '../owner/cpu-quotas.js'
+import type { ShardDriver } from '../owner/driver.js'
 import { FencedError } from '../owner/fence.js'
 import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
 import { BuildPacer } from '../owner/indexes/pacer.js'
@@ -169,7 +170,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
 
-  createDriver(shard: Shard): ShardDriver | null {
+  createDriver(shard: Shard): ShardDriver<Activation> | null {
     const { category } = shard.definition
     if (category === 'entity' || category === 'scheduler') return null
     if (category === 'limiter') return new LimiterDriver(shard)

@@ -12,7 +12,7 @@ import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
-import { ensureSalt } from './salt.js'
+import { ensureSalt, withSalt } from './salt.js'
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
@@ -70,7 +70,7 @@ export async function registerEntityType(
   let hosted = requireLiveMigrations(definition, liveMigrations)
   if (source) hosted = { ...hosted, ...source }
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
-  if (salt) hosted = { ...hosted, salt }
+  if (salt) hosted = withSalt(hosted, salt)
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
   if (!isNewer && !hasNewMigration) return hosted

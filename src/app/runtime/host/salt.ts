@@ -1,7 +1,13 @@
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
 import { keys } from '../../model/entity/rows.js'
+import { type WorkflowDefinition, workflowOf } from '../../model/workflow/definitions/definition.js'
 import { digest } from '../../model/workflow/state/digest.js'
 import type { AppPorts } from '../base/ports.js'
+
+export function withSalt(workflow: EntityDefinition, salt: string): WorkflowDefinition {
+  return { ...workflowOf(workflow), salt }
+}
 
 /**
  * Returns the salt of a workflow, which its first host draws. Whoever knows it can predict `ctx.uuid()`, so it is not part

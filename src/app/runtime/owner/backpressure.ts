@@ -1,13 +1,9 @@
-import { BoundedSet } from '../../../common/base/bounded.js'
 import type { Call, EntityMachine, SendGate } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
 import { entityName } from '../../model/entity/rows.js'
 import { parseTimerName } from '../../model/entity/timers.js'
 import { type Failure, failure } from '../base/messages.js'
 
-/** How long a refusal postpones log trimming. The sender retries much sooner, and each refusal renews the hold. */
-const LOG_HOLD_MS = 30_000
-const REFUSED_CALLS_MAX = 10_000
 /** A waiting timer is tried again after this time, in case it no longer sends. Each further one adds `each`. */
 const TIMER_RETRY_MS = { first: 5_000, each: 50 }
 
@@ -17,10 +13,6 @@ const TIMER_RETRY_MS = { first: 5_000, each: 50 }
  * Only running a handler shows where it sends. So it runs, and its step is undone if one of its receivers is full.
  */
 export class Backpressure {
-  /** Until this cluster time the log must not be trimmed, because a refused call needs it for deduplication. */
-  holdsLogUntilMs = 0
-  /** The ids of refused calls that have not run since. Their retries need no search of the log. */
-  readonly refusedCalls = new BoundedSet<string>(REFUSED_CALLS_MAX)
   /** The handlers that have been refused. For any other, preparing a cheap undo would most likely be wasted. */
   readonly #refusedHandlers = new Set<string>()
   readonly #waitingTimers = new Map<string, { readonly receiver: Receiver; readonly retryAtMs: number }>()
@@ -53,20 +45,12 @@ export class Backpressure {
     this.#waitingTimers.set(name, { receiver, retryAtMs })
   }
 
-  /**
-   * Postpones log trimming if a refused call is about to become older than the retention. Without the log since
-   * `issuedAt`, the entity could not tell that the call has never run, and would answer its retry with OUTCOME_UNKNOWN.
-   */
-  onCallRefused({ definition }: EntityMachine, { id, name, issuedAt }: Call, nowMs: number): void {
+  onCallRefused({ definition }: EntityMachine, { name }: Call): void {
     if (definition.commands.has(name)) this.#refusedHandlers.add(`command ${name}`)
-    this.refusedCalls.add(id)
-    if (issuedAt + definition.retentionMs < nowMs + LOG_HOLD_MS) this.holdsLogUntilMs = nowMs + LOG_HOLD_MS
   }
 
-  /** Runs and consumers get no gate, because they pace their own messages. */
   #gate(machine: EntityMachine, handler: string, extraBytes: number): SendGate | undefined {
-    const { definition, limits, pending } = machine
-    if (definition.category === 'workflow' || definition.category === 'consumer') return undefined
+    const { limits, pending } = machine
     if (pending.messageBytes - extraBytes <= limits.outboxBytesTarget) return undefined
     return {
       isFull: (receiver) => isFull(machine, receiver, extraBytes),

@@ -16,11 +16,20 @@ import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../m
 import { type EntityKey, keys, type RowKey, type ShardKey, type StoredShardSummary } from '../../model/entity/rows.js'
 import { rowTypeOf } from '../base/log.js'
 import type { Activation } from './activation.js'
+import { recordKey } from './calls/idempotency.js'
 import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
+import { eraseEntity } from './erasure/erase-entity.js'
 import { redactCommit } from './erasure/redact.js'
-import { type CleanedShard, exclusively, pages, type StoredRow, sharedDelete, write } from './erasure/rows.js'
+import {
+  type CleanedShard,
+  deletesOf,
+  exclusively,
+  pages,
+  type StoredRow,
+  sharedDelete,
+  write,
+} from './erasure/rows.js'
 import { tombstoneKey } from './erasure/tombstones.js'
-import { recordKey } from './idempotency.js'
 import type { HostServices } from './services.js'
 
 /** The number of entities per shard that are cleaned at a time. Their reads share a queue with loads for calls. */
@@ -167,8 +176,8 @@ class CleaningPass {
     for await (const page of pages(shard, span)) {
       const kept = page.find((row) => !isSnapshot(row) && !this.#isExpired(row))
       rows.push(...(kept === undefined ? page : page.slice(0, page.indexOf(kept))))
-      // The log must start with a snapshot whose commit has expired. That commit proves to `searchLog` that no call
-      // within the retention is missing.
+      // The log must start with a snapshot whose commit has expired. That commit proves to `searchEarlierCalls` that
+      // no call within the retention is missing.
       await this.#delete(rows.splice(0, Math.max(0, rows.slice(0, -1).findLastIndex(isSnapshot))))
       if (kept === undefined) continue
       const hasLaterSnapshot = [...rows.slice(-1), ...page.slice(page.indexOf(kept))].some(isSnapshot)
@@ -199,10 +208,10 @@ class CleaningPass {
     if (!exists && pending.messages.size > 0) return false
     this.#recordOverruns([last])
     if (!exists && activation.isIdle) {
-      activation.erase([keys.snapshot(entity, revision), last.key], 'erasedAt')
+      eraseEntity(activation, deletesOf([keys.snapshot(entity, revision), last.key]), 'erasedAt')
       return true
     }
-    if (machine.definition.category === 'entity') await redactCommit(this.#shard, entity, { revision, callsMax: 1 })
+    if (machine.definition.isUserCode) await redactCommit(this.#shard, entity, { revision, callsMax: 1 })
     return exists
   }
 

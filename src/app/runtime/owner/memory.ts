@@ -99,12 +99,11 @@ export class MemoryManager {
           bytesToPack -= activation.bytes
         }
         if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
-        else activation.pack()
+        else activation.machine?.pack()
         isWatched ||= activation.isWatched
-        // A run with no task to execute has finished or may wait for months, so it is evicted early.
-        const isDormant = activation.usedMs < nowMs && activation.machine?.listing?.busyKey === null
-        if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - activation.usedMs)))
-          shard.evict(activation)
+        const { machine, usedMs } = activation
+        const isDormant = usedMs < nowMs && machine !== null && shard.driver?.isDormant?.(machine)
+        if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - usedMs))) shard.evict(activation)
         else this.grow(1, activation.bytes)
       }
       // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
@@ -119,7 +118,7 @@ export class MemoryManager {
       if (isFull) activation.uses++
       activation.staysUnpacked = !isFull || activation.uses > USES_MAX
       if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
-      else activation.pack()
+      else activation.machine?.pack()
     }
     this.#justUnpacked = new Set()
   }

@@ -1,13 +1,16 @@
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { Call } from '../../model/entity/machine.js'
 import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/message-queues.js'
-import type { Outcome } from '../../model/entity/outcome.js'
+import { messageOf, type Outcome } from '../../model/entity/outcome.js'
 import type { PendingWork } from '../../model/entity/pending-work.js'
 import { entityName, type PendingMessage } from '../../model/entity/rows.js'
 import { decode, encode } from '../../model/entity/values.js'
-import { callBytes, type HostReply } from '../base/messages.js'
+import { callBytes, type Failure, type HostReply } from '../base/messages.js'
 import { withTraceparent } from '../base/tracing.js'
-import type { ActiveEntity } from './services.js'
+import { Backpressure } from './backpressure.js'
+import type { ShardDriver } from './driver.js'
+import type { ShardServices } from './services.js'
+import type { SteppingEntity } from './step-runner.js'
 
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 /** With the backoff above, this attempt comes after about ten seconds. */
@@ -18,6 +21,21 @@ const PROBE_FROM_ATTEMPT = 4
 const UNHOSTED_PROBES_MAX = 16
 /** A receiver that has accepted nothing for this long is not just busy or moving to another host. */
 const STALLED_AFTER_MS = 5_000
+
+/** What the outbox uses of its `Activation`. */
+interface MessageSender extends SteppingEntity {
+  readonly shard: ShardServices & {
+    readonly driver: Pick<ShardDriver<unknown>, 'pacesMessages' | 'deliversWhilePaused'> | null
+  }
+  /** Called after each failed attempt to deliver a pending message. */
+  onUndelivered(message: PendingMessage, reason: Failure): void
+}
+
+/** How often `onRejected` has failed for a message, and its last error. */
+interface HandlerFailures {
+  readonly count: number
+  readonly lastError: string
+}
 
 /** The attempts to deliver a receiver's oldest messages. */
 interface Delivery {
@@ -34,13 +52,21 @@ interface Delivery {
  * which starts with the oldest pending message. They take effect once because every retry uses the same call id.
  */
 export class EntityOutbox {
-  /** The number of requests in flight. */
-  inFlight = 0
-  readonly #sender: ActiveEntity
+  /** Null if the entity limits its outbox by itself. */
+  readonly backpressure: Backpressure | null
+  readonly #sender: MessageSender
   readonly #receivers = new Map<string, Delivery>()
+  #requestsInFlight = 0
+  /** By message id. Null until `onRejected` has failed. */
+  #handlerFailures: Map<string, HandlerFailures> | null = null
 
-  constructor(sender: ActiveEntity) {
+  constructor(sender: MessageSender) {
     this.#sender = sender
+    this.backpressure = sender.shard.driver?.pacesMessages ? null : new Backpressure()
+  }
+
+  get isSending(): boolean {
+    return this.#requestsInFlight > 0
   }
 
   /**
@@ -64,6 +90,35 @@ export class EntityOutbox {
       }
     }
     return nextMs
+  }
+
+  /** Like `deliver`, for the few messages that the shard's driver lets through while the app is paused. */
+  deliverWhilePaused(): number {
+    const { machine, shard } = this.#sender
+    const { driver } = shard
+    if (machine === null || driver?.deliversWhilePaused === undefined) return Number.POSITIVE_INFINITY
+    return this.deliver(machine.pending, shard.nowMs(), (queue) => driver.deliversWhilePaused!(machine, queue))
+  }
+
+  /** Takes the step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */
+  settle(message: PendingMessage, outcome: Outcome): boolean {
+    const { machine, shard, steps } = this.#sender
+    if (machine === null) return false
+    if (!machine.pending.messages.has(message.id)) return true
+    const earlier = this.#handlerFailures?.get(message.id)
+    this.#handlerFailures?.delete(message.id)
+    const attempt = (earlier?.count ?? 0) + 1
+    // Give up on `onRejected` eventually, because the later messages to the same receiver wait for this one.
+    const handlerError = machine.limits.exceeds('failuresMax', attempt) ? earlier?.lastError : undefined
+    const callsHandler = handlerError === undefined && ('rejected' in outcome || 'failed' in outcome)
+    return steps.attempt(machine, {
+      take: () => machine.settleMessage(message, outcome, shard.nowMs(), handlerError),
+      invocation: callsHandler ? { handler: 'the onRejected handler', input: message.id } : undefined,
+      onFailure: (error) => {
+        this.#handlerFailures ??= new Map()
+        this.#handlerFailures.set(message.id, { count: attempt, lastError: messageOf(error) })
+      },
+    })
   }
 
   /** Whether the messages that make a receiver full have stopped moving. */
@@ -108,7 +163,7 @@ export class EntityOutbox {
     if (calls.length === 0) return
     const delivery = { receiver, sinceMs, nextSendAtMs: Number.POSITIVE_INFINITY, attempt }
     this.#receivers.set(name, delivery)
-    this.inFlight++
+    this.#requestsInFlight++
     const { type, to } = receiver
     // Defer the send to avoid reentrancy, because the receiver may be the sender itself.
     new Promise<HostReply>((resolve) =>
@@ -122,13 +177,14 @@ export class EntityOutbox {
     const { attempt } = delivery
     const sender = this.#sender
     const { shard } = sender
-    this.inFlight--
-    const settle = (outcome: Uint8Array, at: number) => sender.settleMessage(messages[at]!, decode<Outcome>(outcome))
+    this.#requestsInFlight--
+    const settle = (outcome: Uint8Array, at: number) => this.settle(messages[at]!, decode<Outcome>(outcome))
     if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
     const isDiscarded =
       sender.machine !== null && sender.machine.pending.queues.queueOf(delivery.receiver) === undefined
     if (isDiscarded) return void this.#receivers.delete(name)
-    if (reply.type === 'failure') sender.onUndelivered(messages[0]!, reply)
+    const oldest = messages[0]!
+    if (reply.type === 'failure' && sender.machine?.pending.messages.has(oldest.id)) sender.onUndelivered(oldest, reply)
     if (reply.type === 'failure' && attempt === WARN_AT_ATTEMPT) {
       shard.host.ports.logger.log(
         'warn',

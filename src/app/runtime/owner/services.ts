@@ -1,12 +1,12 @@
 /**
- * A host keeps entities in three nested levels. Each level owns the next, which calls back through an interface in this
- * file, so that the imports have no cycle.
+ * A host keeps entities in three nested levels. Each level owns the next, which calls back through an interface,
+ * so that the imports have no cycle.
  *
  * | level | class | as seen from below |
  * |---|---|---|
  * | the host: one per process and app | `ShardOwner` | {@link HostServices} |
  * | a shard: a hash partition of one type's entities, written by one host at a time | `Shard` | {@link ShardServices} |
- * | an entity in memory | `Activation` | {@link ActiveEntity} |
+ * | an entity in memory | `Activation` | `ActiveEntity` |
  *
  * A host *claims* a shard by writing its name into the shard's record. Another host can claim the shard at any moment,
  * and this host finds out only when it next reads or writes that record. An entity changes in *steps*, such as one
@@ -15,11 +15,7 @@
  */
 
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import type { EntityMachine } from '../../model/entity/machine.js'
-import type { Outcome } from '../../model/entity/outcome.js'
-import type { EntityKey, PendingMessage, RowWrite, ShardKey } from '../../model/entity/rows.js'
-import type { ViewInvocation } from '../../model/entity/view.js'
-import type { Failure } from '../base/messages.js'
+import type { ShardKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import type { TimeSlice } from '../base/time-slice.js'
 import type { Router } from '../routing/router.js'
@@ -110,25 +106,4 @@ export interface ShardServices {
 export interface ReadCallbacks<T> {
   done(value: T): void
   failed(error: unknown): void
-}
-
-/** What an entity's outbox, dead letters and watchers use of the entity. */
-export interface ActiveEntity {
-  readonly shard: ShardServices
-  /** The entity's shard and id. */
-  readonly key: EntityKey
-  /** The last revision that is durable. Messages and updates of later revisions must not be sent yet. */
-  readonly committed: number
-  /** Null while the entity is being loaded, or if it cannot run. */
-  readonly machine: EntityMachine | null
-  /** Runs `action` now, or after the load in progress, even if that fails. It never runs once the shard is lost. */
-  whenLoaded(action: () => void): void
-  /** Takes a step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */
-  settleMessage(message: PendingMessage, outcome: Outcome): boolean
-  /** Called after each failed attempt to deliver a message. */
-  onUndelivered(message: PendingMessage, reason: Failure): void
-  /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
-  resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
-  /** Calls `EntityMachine.watchedView` in a clean async context and under the watchdog. */
-  evaluateWatchedView(machine: EntityMachine, view: ViewInvocation, previous: unknown): Outcome
 }

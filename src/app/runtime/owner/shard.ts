@@ -16,8 +16,9 @@ import {
   unavailable,
 } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
-import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
+import { Activation, type LoadPriority, type ParentShard } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
+import type { ShardDriver } from './driver.js'
 import { eraseHistory } from './erasure/history.js'
 import { exclusively } from './erasure/rows.js'
 import { FailureIndex } from './failures.js'
@@ -30,6 +31,7 @@ import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
 import type { OwnershipChecker } from './ownership-checker.js'
 import { PresenceSweeper } from './presence/sweeper.js'
+import { serveRequest } from './requests.js'
 import type { HostServices, ReadCallbacks } from './services.js'
 import { StoredIds } from './stored-ids.js'
 
@@ -38,7 +40,7 @@ export interface ShardHost extends HostServices {
   readonly memory: MemoryManager
   readonly ownership: OwnershipChecker
   readonly buildPacer: BuildPacer
-  createDriver(shard: Shard): ShardDriver | null
+  createDriver(shard: Shard): ShardDriver<Activation> | null
   /** Called when a claim ends. `error` is null if the shard was released voluntarily. */
   onEnded(shard: Shard, error: unknown): void
 }
@@ -55,7 +57,7 @@ export class Shard implements ParentShard {
   readonly isPaused: boolean
   readonly fence: Fence
   readonly commits: CommitBatcher
-  readonly driver: ShardDriver | null
+  readonly driver: ShardDriver<Activation> | null
   readonly storedIds: StoredIds
   readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
@@ -175,7 +177,8 @@ export class Shard implements ParentShard {
     load.watchers += watchers
     load.bytes += bytes
     try {
-      this.activation(request.id, this.#loadPriorityFor(request)).serve(request, respondOnce)
+      const activation = this.activation(request.id, this.#loadPriorityFor(request))
+      serveRequest(activation, request, respondOnce)
     } catch (error) {
       this.end(error)
     }
@@ -279,8 +282,8 @@ export class Shard implements ParentShard {
 
   /** Sets alarms for the entities whose pending work may become due before the next scan of the timer index. */
   scheduleFromTimerIndex(): void {
-    // A paused run may still have to stop its children.
-    if (this.isPaused && this.definition.category !== 'workflow') return
+    // The only pending work of a paused shard is the messages that its driver lets through.
+    if (this.isPaused && this.driver?.deliversWhilePaused === undefined) return
     const read = async () => {
       for await (const { ms, id } of scanTimerIndex(this.host, this.key)) {
         if (this.phase !== 'owned') return

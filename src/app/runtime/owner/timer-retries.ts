@@ -1,9 +1,6 @@
 import type { PendingWork } from '../../model/entity/pending-work.js'
 import type { Timer } from '../../model/entity/timers.js'
 
-/** The backoff before retrying a failed timer handler, tick or driver step. */
-export const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
-
 interface Retry {
   /** The due time of the timer that failed. A timer that is set again starts without a backoff. */
   readonly dueMs: number

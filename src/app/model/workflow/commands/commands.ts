@@ -15,7 +15,7 @@ import type { Edge, Graph } from '../graphs/graph.js'
 import { CHILD_ID_PREFIX } from '../graphs/graph.js'
 import { expectActive, expectOpen, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { resetOf } from '../reducers/output-events.js'
-import { isReusableId, runCauseOf } from '../state/causes.js'
+import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
 import type { ChildTag, ParentLink } from '../state/child-protocol.js'
 import type { NodeState, SizedValue } from '../state/node.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from '../state/permit-state.js'
@@ -116,7 +116,7 @@ export function start(
     fairnessKey,
     value: input,
     bytes,
-    ...(isReusableId(ctx.id) && { generation: sender.erasedRuns.generation }),
+    ...(isReusableId(ctx.id) && { generation: causeSeedOf(sender).erasedRuns.generation }),
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),

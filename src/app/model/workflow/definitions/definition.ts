@@ -38,7 +38,7 @@ import {
   retryForParent,
 } from '../commands/incoming.js'
 import { LargeStarts } from '../commands/large-start.js'
-import { ownerOf, unexpectedRunOutcome } from '../commands/owner.js'
+import { ownerOf } from '../commands/owner.js'
 import { restart } from '../commands/restart.js'
 import { startCommands } from '../commands/start-commands.js'
 import { fireDueTimers, withEffects } from '../effects/effects.js'
@@ -84,6 +84,8 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   /** The limits of every run, unless a function chooses them. */
   readonly runLimits: readonly LimitSpec[] | undefined
   readonly largeStarts: LargeStarts
+  /** See `CauseSeed`. A host sets it when it registers the workflow. */
+  readonly salt?: string
 }
 
 /**
@@ -169,9 +171,6 @@ export function defineWorkflow(
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
     warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
     traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
-    generationOf: (state) => (state as RunEntityState).run?.generation,
-    checkExpectedRun: (state, id, expectedRun) =>
-      unexpectedRunOutcome({ id, expectedRun }, (state as RunEntityState).run),
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     runLimits,

@@ -6,11 +6,12 @@
  */
 import { assert } from '../../../../common/base/assert.js'
 import type { Sender } from '../../entity/context.js'
-import { NO_USES, ordinalOf } from '../../entity/use-counts.js'
+import type { UseCounts } from '../../entity/rows.js'
 import { CHILD_ID_PREFIX, isEdge, type NodeInput } from '../graphs/graph.js'
 import { digest, hashOfHeldValue } from './digest.js'
 import type { ActionNode, ChildrenNode, NodeState } from './node.js'
 import { functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
+import { NO_USES, ordinalOf } from './use-counts.js'
 
 /** Many steps can take one large value, and a map has many items, so each is hashed once. */
 const valueHashes = new WeakMap<NodeState, { readonly value: unknown; readonly hash: string }>()
@@ -25,6 +26,21 @@ export interface StepKeys {
   readonly issuedAt: number
 }
 
+/** What the causes of new runs depend on besides their starts. The driver of the shard provides it with each call. */
+export interface CauseSeed {
+  /** The row `keys.salt`, which keeps idempotency keys apart from those of other clusters. */
+  readonly salt: string | undefined
+  /** See `StoredShardSummary.erasedRuns`. */
+  readonly erasedRuns: UseCounts
+}
+
+/** For a run that has no shard, as in a unit test. */
+const EMPTY_SEED: CauseSeed = { salt: undefined, erasedRuns: NO_USES }
+
+export function causeSeedOf({ driverData }: Sender): CauseSeed {
+  return (driverData as CauseSeed | undefined) ?? EMPTY_SEED
+}
+
 interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
   readonly owner: string | undefined
   /** See `ChildOptions.inheritedCause`. */
@@ -33,14 +49,15 @@ interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
 
 /** Returns the cause of the run that is about to start. */
 export function runCauseOf(sender: Sender, { predecessor }: RunEntityState, start: RunStart): string {
-  const { key, definition, erasedRuns } = sender
+  const { key } = sender
+  const { salt, erasedRuns } = causeSeedOf(sender)
   const input = hashOfHeldValue(start.input)
   if (start.inheritedCause !== undefined) return digest(start.inheritedCause, input)
   // The id of a scheduled run contains the time of its occurrence, and so is used once.
   const uses = isReusableId(key.id)
     ? [ordinalOf(erasedRuns, key.id), ordinalOf(predecessor?.inputs ?? NO_USES, input)]
     : []
-  return digest(definition.salt, ...key.shard, key.id, start.owner, start.fairnessKey, input, ...uses)
+  return digest(salt, ...key.shard, key.id, start.owner, start.fairnessKey, input, ...uses)
 }
 
 export function isReusableId(id: string): boolean {

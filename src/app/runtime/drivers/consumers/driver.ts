@@ -13,7 +13,8 @@ import { type EntityTypeRow, keys, type RowWrite } from '../../../model/entity/r
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'
-import type { Activation, ShardDriver } from '../../owner/activation.js'
+import type { Activation } from '../../owner/activation.js'
+import type { ShardDriver } from '../../owner/driver.js'
 import { FencedError } from '../../owner/fence.js'
 import type { Shard } from '../../owner/shard.js'
 import { CommitBuffer } from '../../storage/consumers/commit-buffer.js'
@@ -38,7 +39,8 @@ const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 
  * effects with the new offset before it starts the next. Commits that keep failing are dead-lettered and retried
  * between batches.
  */
-export class PartitionDriver implements ShardDriver {
+export class PartitionDriver implements ShardDriver<Activation> {
+  readonly pacesMessages = true
   readonly #shard: Shard
   readonly #ports: AppPorts
   readonly #definition: ConsumerDefinition

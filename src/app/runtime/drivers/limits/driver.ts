@@ -11,7 +11,8 @@ import {
 import type { Position } from '../../../model/limit/protocol.js'
 import type { Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
-import type { Activation, ShardDriver } from '../../owner/activation.js'
+import type { Activation } from '../../owner/activation.js'
+import type { ShardDriver } from '../../owner/driver.js'
 import { allEntities } from '../../owner/log-cleaner.js'
 import type { Shard } from '../../owner/shard.js'
 import { overflowOf } from '../../storage/inspect/limits.js'
@@ -20,7 +21,7 @@ import { overflowOf } from '../../storage/inspect/limits.js'
  * Does the reads that the limiters of one shard need: it moves waiters from their rows to the front of the queue, and
  * applies the numbers of a new deploy to limiters that nobody calls.
  */
-export class LimiterDriver implements ShardDriver {
+export class LimiterDriver implements ShardDriver<Activation> {
   readonly #shard: Shard
   readonly #definition: LimiterDefinition
   /** For each limiter whose rows are being read, the changes to them that the read may miss. */
@@ -84,5 +85,5 @@ export class LimiterDriver implements ShardDriver {
 }
 
 function stateOf(activation: Activation): LimiterState {
-  return activation.runUserCode(() => activation.machine!.state as LimiterState)
+  return activation.guard.run(() => activation.machine!.state as LimiterState)
 }

@@ -1,8 +1,13 @@
+import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
+import type { RunOptions } from '../../../model/workflow/api/types.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
+import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
+import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { unreportedStarts } from '../../../model/workflow/effects/permits.js'
 import type { FunctionReport } from '../../../model/workflow/jobs/function-protocol.js'
 import {
@@ -27,7 +32,7 @@ import {
   reportToRecord,
 } from '../../../model/workflow/jobs/jobs.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
-import { stepKeysOf } from '../../../model/workflow/state/causes.js'
+import { type CauseSeed, stepKeysOf } from '../../../model/workflow/state/causes.js'
 import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
 import { indexOf } from '../../../model/workflow/state/node-index.js'
 import {
@@ -54,8 +59,8 @@ import {
   unavailable,
 } from '../../base/messages.js'
 import { endingRunFailure } from '../../base/replacing-calls.js'
-import type { Activation, ShardDriver } from '../../owner/activation.js'
-import type { CallBatch } from '../../owner/search.js'
+import type { Activation } from '../../owner/activation.js'
+import type { HeldCalls, ShardDriver } from '../../owner/driver.js'
 import type { Shard } from '../../owner/shard.js'
 import { encodeJobArguments } from '../../storage/values/run-values.js'
 import { DeadlockDetector } from '../limits/deadlock-detector.js'
@@ -63,9 +68,11 @@ import { ShardValues } from '../values/shard-values.js'
 import { storedJobName } from './blocked-jobs.js'
 import type { Dispatcher } from './dispatcher.js'
 import { deleteRun, RUN_IN_USE } from './erase-run.js'
+import { erasedRunCountsFor, maybeReadErasedSinceFreeze } from './erased-runs.js'
 import { FairQueue } from './fair-queue.js'
 import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
+import { isDeliveredWhilePaused } from './paused-delivery.js'
 import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { startRetention } from './retention.js'
 import { TransactionResolver } from './transaction-resolver.js'
@@ -93,7 +100,8 @@ const NONE: readonly never[] = []
  * through the shard's index. Before dispatching any of them, it asks all workers which jobs they still have, so a
  * failover does not start those jobs again.
  */
-export class RunsDriver implements ShardDriver, TaskSource {
+export class RunsDriver implements ShardDriver<Activation>, TaskSource {
+  readonly pacesMessages = true
   readonly #shard: Shard
   readonly #dispatcher: Dispatcher
   readonly #waiters: RunWaiters
@@ -225,8 +233,38 @@ export class RunsDriver implements ShardDriver, TaskSource {
     return earlyCallFailure(machine, call, nowMs) ?? endingRunFailure(machine, call, nowMs)
   }
 
-  maybeHold(activation: Activation, calls: CallBatch, resume: () => void): boolean {
-    return this.#values.maybeHold(activation, calls, resume)
+  maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
+    return maybeReadErasedSinceFreeze(activation, calls, resume) || this.#values.maybeHold(activation, calls, resume)
+  }
+
+  /** The id may have passed to another caller's run since the call was authorized. That run's log must not get the call. */
+  refusalOf(machine: EntityMachine, { expectedRun }: Call): Outcome | null {
+    if (expectedRun === undefined) return null
+    return unexpectedRunOutcome({ id: machine.key.id, expectedRun }, (machine.state as RunEntityState).run)
+  }
+
+  dataForCall(activation: Activation): CauseSeed {
+    return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedRunCountsFor(activation) }
+  }
+
+  /** The server adds the other options of a start, such as labels, and may choose different ones for a retry. */
+  essentialArguments({ name, caller }: Call, values: readonly unknown[]): readonly unknown[] {
+    if (name !== 'start' || caller !== INTERNAL_CALLER) return values
+    const [input, options] = values
+    return [input, (options as RunOptions | undefined)?.signal]
+  }
+
+  deliversWhilePaused(machine: EntityMachine, messages: readonly PendingMessage[]): boolean {
+    return isDeliveredWhilePaused(machine, messages, this.#shard.host.router.directory.entityTypes)
+  }
+
+  /** A run with no task to execute has finished, or may wait for months. */
+  isDormant({ listing }: EntityMachine): boolean {
+    return listing?.busyKey === null
+  }
+
+  logFieldsOf(runId: string): Record<string, string> {
+    return { workflow: this.#shard.definition.type, runId }
   }
 
   /** Makes a run stuck if the message of one of its steps has found no host for too long. */
@@ -239,7 +277,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       activation.step((ctx: RunContext) => markNoWorker(ctx, node.number, { reason: reason.toWellFormed() }))
     // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
     else if (run.status === 'terminated' && code === 'NOT_FOUND')
-      activation.settleMessage(message, { failed: code, message: reason })
+      activation.outbox?.settle(message, { failed: code, message: reason })
   }
 
   /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
@@ -522,7 +560,7 @@ function fairnessKeyOf({ args }: Call): string {
 }
 
 function guardedRunOf(activation: Activation): RunState {
-  return activation.runUserCode(() => runOf(activation)!)
+  return activation.guard.run(() => runOf(activation)!)
 }
 
 function runOf({ machine }: Activation): RunState | undefined {

@@ -6,8 +6,10 @@ import type { RunEntityState } from '../../../model/workflow/state/run.js'
 import { deletionObstacle } from '../../../model/workflow/views/deletion.js'
 import { readTail } from '../../base/log.js'
 import type { DeleteRunRequest, Obstacle } from '../../base/messages.js'
-import type { Activation, ErasureTrace } from '../../owner/activation.js'
+import type { Activation } from '../../owner/activation.js'
+import { type ErasureTrace, eraseEntity } from '../../owner/erasure/erase-entity.js'
 import {
+  deletesOf,
   eraseLog,
   eraseRecords,
   eraseSpan,
@@ -18,6 +20,7 @@ import {
 } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
 import { eraseValuesOf } from '../values/sweep.js'
+import { countErasedRun } from './erased-runs.js'
 import { trimOutput } from './output-store.js'
 import { ERASED_ROWS_MAX, readKeys } from './read-keys.js'
 
@@ -97,6 +100,6 @@ async function maybeErase(shard: Shard, loaded: Activation, trace: ErasureTrace)
     return false
   }
   if (lastOutputRow !== null) rows.push(lastOutputRow)
-  activation.erase(rows, trace)
+  eraseEntity(activation, [...deletesOf(rows), ...countErasedRun(activation)], trace)
   return true
 }

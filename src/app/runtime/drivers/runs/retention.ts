@@ -4,11 +4,11 @@ import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { ABSENT } from '../../../model/workflow/views/listing.js'
 import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'
-import { isRecentlyRestored } from '../../owner/erasure/frozen-counts.js'
 import { exclusively } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
 import { maybeEraseExpired } from './erase-run.js'
-import { ERASED_ROWS_MAX, readKeys } from './read-keys.js'
+import { dropFrozenCounts, hasExpiredFrozenCounts } from './erased-runs.js'
+import { readKeys } from './read-keys.js'
 
 const PAGE_RUNS = 32
 
@@ -31,7 +31,7 @@ export function startRetention(shard: Shard, hooks: RetentionHooks): () => void 
    */
   const fromMs = { completed: 0, failed: 0, cancelled: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
-    if (shard.fence.summary.frozenRuns !== undefined && !isRecentlyRestored(shard)) await dropFrozenCounts(shard)
+    if (hasExpiredFrozenCounts(shard)) await dropFrozenCounts(shard)
     const beforeMs = shard.nowMs() - retentionMs
     const { counts = {} } = shard.fence.summary.stored
     for (const status of Object.keys(fromMs) as (keyof typeof fromMs)[]) {
@@ -68,23 +68,6 @@ async function eraseAll(
     if (page.length < PAGE_RUNS) return nextMs
     start = [...page.at(-1)!, null]
   }
-}
-
-/** The counts go first, because they are wrong without their rows. */
-async function dropFrozenCounts(shard: Shard): Promise<void> {
-  const { commits, fence, key } = shard
-  fence.summary.frozenRuns = 'expired'
-  // A tilde sorts after every character of a hashed id.
-  const end = keys.index(key, 'erasedRuns', '~')
-  for (let start = keys.index(key, 'erasedRuns'); ; ) {
-    await commits.flushed()
-    const page = await readKeys(shard, { start, end, limit: ERASED_ROWS_MAX })
-    commits.add(page.map((row) => ({ key: row, value: null })))
-    const last = page.at(-1)
-    if (last === undefined) break
-    start = last
-  }
-  fence.summary.frozenRuns = undefined
 }
 
 /** Such a run is passed over for good. Loading it would record a failure, although nobody has asked for the run. */

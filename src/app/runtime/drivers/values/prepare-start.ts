@@ -50,7 +50,7 @@ export async function prepareStart(values: RunValues, activation: Activation, ca
   const { key, shard } = activation
   const build = (input: unknown) => {
     const invocation = { handler: `the command ${call.name}`, input: call.args }
-    return activation.runUnlessQuarantined(
+    return activation.guard.runUnlessQuarantined(
       () => workflowOf(shard.definition).largeStarts.build(input, child),
       invocation,
     )

@@ -12,7 +12,8 @@ import { sizeLimitError } from '../../../model/workflow/state/sizes.js'
 import { type Failure, failureOf, type Respond, type ResultChunk, unavailable } from '../../base/messages.js'
 import { mayReplace } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
-import type { CallBatch } from '../../owner/search.js'
+import type { HeldCalls } from '../../owner/driver.js'
+import { serveRequest } from '../../owner/requests.js'
 import type { Shard } from '../../owner/shard.js'
 import { type RunValues, toEncodedResult } from '../../storage/values/run-values.js'
 import { Offloader } from './offloader.js'
@@ -37,7 +38,7 @@ export class ShardValues {
   }
 
   /** Holds a start until its large input is loaded, and the outcome of a child until the run has room for it. */
-  maybeHold(activation: Activation, { calls, respond }: CallBatch, resume: () => void): boolean {
+  maybeHold(activation: Activation, { calls, respond }: HeldCalls, resume: () => void): boolean {
     const run = runOf(activation)
     if (run !== undefined && !isFinished(run.status))
       return calls.some(({ name }) => name === 'childEnded') && this.#offloader.maybeWait(activation.key.id, resume)
@@ -74,7 +75,7 @@ export class ShardValues {
       .store(pending)
       .then(
         async () =>
-          (await this.#shard.load(key.id)).serve({ op: 'report', type: key.shard[1], id: key.id, args }, respond),
+          serveRequest(await this.#shard.load(key.id), { op: 'report', type: key.shard[1], id: key.id, args }, respond),
         (error: unknown) => respond(retryableFailure(error)),
       )
       .catch(this.#shard.end)

@@ -9,16 +9,26 @@ import { rowsOldestFirst } from '../../base/log.js'
 import type { Obstacle } from '../../base/messages.js'
 import { readRetentionHolds } from '../consumer-holds.js'
 import { readLiveState } from '../live/loop.js'
+import { eraseEntity } from './erase-entity.js'
 import { redactCommit } from './redact.js'
-import { type CleanedShard, eraseLog, eraseRecords, findRetentionEntries, pages, sharedDelete, write } from './rows.js'
+import {
+  type CleanedShard,
+  deletesOf,
+  eraseLog,
+  eraseRecords,
+  findRetentionEntries,
+  pages,
+  sharedDelete,
+  write,
+} from './rows.js'
 
 const REMEMBERED_CALLS_MAX = 10_000
 const IN_USE = 'it keeps being called; try again'
 
 /** Erases an entity's history at least up to a revision. If the entity is deleted, this purges its log. */
 export async function eraseHistory(shard: CleanedShard, id: string, requested: number): Promise<Obstacle | null> {
-  const { category, type } = shard.definition
-  if (category !== 'entity') throw invalidArgument('the type', type, 'an entity type')
+  const { type } = shard.definition
+  if (!shard.definition.isUserCode) throw invalidArgument('the type', type, 'an entity type')
   const activation = await shard.load(id)
   const { key, exists, revision: latest, nextRevision, pending } = activation.requireMachine()
   // Dead letters outlive a log that retention has purged. Its revisions were below those of the next log.
@@ -114,7 +124,7 @@ async function eraseCopies(shard: CleanedShard, key: EntityKey): Promise<void> {
   if (stored.origin === undefined) return
   const activation = await shard.load(key.id)
   const machine = activation.requireMachine()
-  if (machine.exists) write(shard, [activation.runUserCode(() => renewedOriginRow(machine, stored))])
+  if (machine.exists) write(shard, [activation.guard.run(() => renewedOriginRow(machine, stored))])
 }
 
 /** Removes the rows that still have the id of a deleted entity. */
@@ -126,7 +136,8 @@ async function purge(shard: CleanedShard, key: EntityKey, revision: number): Pro
   const machine = activation.requireMachine()
   if (machine.exists) return null
   if (machine.revision !== revision || !activation.isSettled || shard.phase !== 'owned') return IN_USE
-  if (revision > 0) activation.erase([keys.snapshot(key, revision), keys.commit(key, revision)], 'tombstone')
+  if (revision > 0)
+    eraseEntity(activation, deletesOf([keys.snapshot(key, revision), keys.commit(key, revision)]), 'tombstone')
   for (const entry of entries) write(shard, [sharedDelete(entry)])
   return null
 }

@@ -3,7 +3,7 @@ import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
 import { type EntityKey, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
 import type { Activation, ParentShard } from '../activation.js'
-import { erasedRecordRows } from '../idempotency.js'
+import { erasedRecordRows } from '../calls/idempotency.js'
 
 const PAGE_ROWS = 500
 
@@ -67,6 +67,10 @@ export function write(shard: CleanedShard, rows: readonly RowWrite[]): void {
   if (shard.phase === 'owned' && rows.length > 0) shard.commits.add(rows)
 }
 
+export function deletesOf(rowKeys: readonly RowKey[]): RowWrite[] {
+  return rowKeys.map((key) => ({ key, value: null }))
+}
+
 /** Returns a delete that retention and an erasure may both add to one batch. */
 export function sharedDelete(key: RowKey): RowWrite {
   return { key, value: null, dedupKey: key.slice(1).flat().join(' ') }
@@ -75,8 +79,7 @@ export function sharedDelete(key: RowKey): RowWrite {
 /** Deletes the rows of a span in several batches, starting at its end. For a log, that is oldest first. */
 export async function eraseSpan(shard: CleanedShard, span: Span): Promise<void> {
   for await (const page of pages(shard, { ...span, reverse: true })) {
-    const deletes = page.map(({ key }) => ({ key, value: null }))
-    write(shard, deletes)
+    write(shard, deletesOf(page.map(({ key }) => key)))
     await shard.commits.flushed()
   }
 }

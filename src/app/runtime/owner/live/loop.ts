@@ -4,10 +4,11 @@ import type { HoldfastError } from '../../../../common/base/errors.js'
 import { Inputs, parseInput } from '../../../model/entity/live/inputs.js'
 import { LiveState } from '../../../model/entity/live/state.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from '../../../model/entity/live/types.js'
-import type { EntityMachine } from '../../../model/entity/machine.js'
+import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import { type EntityKey, entityName, keys } from '../../../model/entity/rows.js'
-import { HANDLER_BACKOFF } from '../timer-retries.js'
+import { TICK_TIMER } from '../../../model/entity/timers.js'
+import { HANDLER_BACKOFF } from '../step-runner.js'
 import type { LiveActivation } from './services.js'
 import type { Ticking } from './ticker.js'
 import { LiveViews } from './views.js'
@@ -100,7 +101,8 @@ export class LiveLoop implements Ticking {
     if (machine === null || state === null || !this.#isTicking) return false
     if (this.#failure !== null && startedMs < this.#failure.retryAtMs) return false
     const inputs = this.#inputs.update(activation.presence!.inputs(), machine.pending.present)
-    if (!activation.tryTick(machine, () => state.tick(machine, inputs, shard.nowMs()), this.#onFailure)) return false
+    const hasTicked = this.#attemptStep(machine, () => state.tick(machine, inputs, shard.nowMs()))
+    if (!hasTicked) return false
     metrics?.onTick(shard.definition.type, clock.monotonicMs() - startedMs)
     this.#failure = null
     shard.failures.onTicked(activation.key.id)
@@ -109,12 +111,26 @@ export class LiveLoop implements Ticking {
     return true
   }
 
+  /** Returns false if the tick has failed, or must wait for a receiver that is full. */
+  #attemptStep(machine: EntityMachine, tick: () => Step | null): boolean {
+    const { shard, steps, outbox } = this.#activation
+    const backpressure = outbox?.backpressure
+    if (backpressure && backpressure.timerReadyAtMs(machine, TICK_TIMER) > shard.nowMs()) return false
+    return steps.attempt(machine, {
+      take: tick,
+      invocation: { handler: 'the tick', input: '', isScheduled: true },
+      onFailure: this.#onFailure,
+      gate: backpressure?.gateForTimer(machine, TICK_TIMER),
+      onRefused: (receiver) => backpressure?.onTimerRefused(machine, TICK_TIMER, receiver, shard.nowMs()),
+    })
+  }
+
   #parseInput(bytes: Uint8Array): unknown {
     const { shard, key } = this.#activation
     const { clock, logger } = shard.host.ports
     const invocation = { handler: 'the schema of the input', input: bytes }
     try {
-      return this.#activation.runUnlessQuarantined(() => parseInput(shard.definition, bytes), invocation)
+      return this.#activation.guard.runUnlessQuarantined(() => parseInput(shard.definition, bytes), invocation)
     } catch (error) {
       if (clock.monotonicMs() >= this.#nextWarningMs) {
         this.#nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS

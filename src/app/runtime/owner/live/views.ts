@@ -81,12 +81,12 @@ export class LiveViews implements PollRules {
   readonly #evaluate = (request: ViewInvocation, previous: unknown): Outcome => {
     const { shard, key } = this.#activation
     const handler = `the live view ${request.view}`
-    const timeLimit = this.#activation.timeLimitOf(handler)
+    const timeLimit = this.#activation.guard.timeLimitOf(handler)
     const target = { definition: shard.definition, key, ...request, timeLimit }
     const invocation = { handler, input: inputOf(request), timeLimit }
     const run = () => evaluateLiveView(target, this.#state!, previous)
     try {
-      return { reply: this.#activation.runUnlessQuarantined(run, invocation) }
+      return { reply: this.#activation.guard.runUnlessQuarantined(run, invocation) }
     } catch (error) {
       return outcomeOf(error)
     }

@@ -1,30 +1,27 @@
 import { nominalBackoffMs } from '../../../../common/base/backoff.js'
-import type { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import type { PresenceChange } from '../../../model/entity/presence.js'
-import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { PRESENCE_TIMER } from '../../../model/entity/timers.js'
 import { DONE, failure, type HostReply, LEASE_MS, type LeasesRequest } from '../../base/messages.js'
+import type { Backpressure } from '../backpressure.js'
 import type { FailureIndex } from '../failures.js'
 import type { ShardServices } from '../services.js'
+import { HANDLER_BACKOFF, type SteppingEntity } from '../step-runner.js'
 import { LeaseTable } from './lease-table.js'
 import { type PresenceSweeper, sweepsIn } from './sweeper.js'
 
-/** The backoff of a failing handler is that of a timer. */
-const BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 /** An entity takes at most this many steps before it waits for their commit, so that other entities get a turn. */
 const STEPS_PER_BATCH_MAX = 256
 
 /** What `EntityPresence` uses of its `Activation`. */
-interface PresenceHost {
+interface PresenceHost extends SteppingEntity {
   readonly shard: ShardServices & {
     readonly activations: ReadonlyMap<string, unknown>
     readonly failures: FailureIndex
     readonly presenceSweeper: PresenceSweeper
   }
-  readonly key: EntityKey
-  readonly machine: EntityMachine | null
-  /** Takes the step. Returns false if its handler has failed, or sends to a receiver that is full. */
-  changePresence(change: PresenceChange, onError: (error: HoldfastError) => void): boolean
+  readonly outbox: { readonly backpressure: Backpressure | null } | null
 }
 
 interface Retry {
@@ -91,7 +88,7 @@ export class EntityPresence {
     for (const [at, change] of this.#dueChanges(machine).entries()) {
       this.#needsCheck = at === STEPS_PER_BATCH_MAX
       if (this.#needsCheck) break
-      this.#run(change)
+      this.#run(machine, change)
       // After a reload the rest waits for the next sweep. Otherwise a series of failures would starve the calls.
       if (this.#entity.machine === null) return
       if (!machine.exists) break
@@ -165,15 +162,21 @@ export class EntityPresence {
     return [...first, ...retried]
   }
 
-  #run(change: PresenceChange): void {
-    const { shard, key } = this.#entity
+  #run(machine: EntityMachine, change: PresenceChange): void {
+    const { shard, key, steps, outbox } = this.#entity
     const { handler, caller } = change
-    if (this.#entity.changePresence(change, (error) => shard.failures.onPresenceFailed(key.id, change, error))) {
+    const hasRun = steps.attempt(machine, {
+      take: () => machine.changePresence(change, shard.nowMs()),
+      invocation: { handler: `the ${handler} handler`, input: caller },
+      onFailure: (error) => shard.failures.onPresenceFailed(key.id, change, error),
+      gate: outbox?.backpressure?.gateForTimer(machine, PRESENCE_TIMER),
+    })
+    if (hasRun) {
       this.#absentSweeps.delete(caller)
       return this.#endRetry(caller)
     }
     const failures = this.#retries.get(caller)?.failures ?? 0
-    const delayMs = nominalBackoffMs(failures, BACKOFF)
+    const delayMs = nominalBackoffMs(failures, HANDLER_BACKOFF)
     this.#retries.set(caller, { handler, failures: failures + 1, atSweep: this.#leases.sweeps + sweepsIn(delayMs) })
   }
 

@@ -4,8 +4,8 @@ import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import type { Respond, WatchRequest } from '../../base/messages.js'
+import type { ActiveEntity } from '../active-entity.js'
 import type { CpuAccount } from '../cpu-quotas.js'
-import type { ActiveEntity } from '../services.js'
 import type { ViewFeed } from './view-feed.js'
 import { failureStep, type PollRules, ViewWatchers } from './view-watchers.js'
 
@@ -65,7 +65,7 @@ export class DurableViews {
 
   #evaluate(machine: EntityMachine, feed: ViewFeed): void {
     feed.record(machine.revision, (invocation, previous) =>
-      this.#entity.evaluateWatchedView(machine, invocation, previous),
+      this.#entity.guard.runView(invocation, (call) => machine.watchedView(call, previous)),
     )
   }
 }

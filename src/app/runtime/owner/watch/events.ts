@@ -11,7 +11,7 @@ import {
   LONG_POLL_MS,
   type Respond,
 } from '../../base/messages.js'
-import type { ActiveEntity } from '../services.js'
+import type { ActiveEntity } from '../active-entity.js'
 import { futureRevisionError } from './durable-views.js'
 
 const PAST_ROWS_MAX = 1_000

@@ -1,18 +1,19 @@
 import { createHash } from 'node:crypto'
-import type { Holdfast } from '../../../client/types.js'
-import { assert } from '../../../common/base/assert.js'
-import type { Commit } from '../../model/entity/commit.js'
-import { INTERNAL_CALLER } from '../../model/entity/definition.js'
-import type { Call, EntityMachine } from '../../model/entity/machine.js'
-import type { Outcome } from '../../model/entity/outcome.js'
-import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
-import { decodeArguments, encode } from '../../model/entity/values.js'
-import type { RunOptions } from '../../model/workflow/api/types.js'
-import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
-import { withHashedId } from './erasure/tombstones.js'
+import type { Holdfast } from '../../../../client/types.js'
+import { assert } from '../../../../common/base/assert.js'
+import type { Commit } from '../../../model/entity/commit.js'
+import type { Call, EntityMachine } from '../../../model/entity/machine.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
+import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { decodeArguments, encode } from '../../../model/entity/values.js'
+import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../../base/messages.js'
+import type { ShardDriver } from '../driver.js'
+import { withHashedId } from '../erasure/tombstones.js'
 
 /** 96 bits in base64. */
 const HASH_LENGTH = 16
+
+type ArgumentRules = Pick<ShardDriver<unknown>, 'essentialArguments'> | null
 
 /** What the log or an idempotency record says about an earlier call with the same id. */
 export interface EarlierCall {
@@ -63,34 +64,28 @@ export async function readRecord(db: Holdfast, entity: EntityKey, callId: string
 }
 
 /** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */
-export function argsHashOf(call: Call): string | undefined {
+export function argsHashOf(call: Call, rules: ArgumentRules): string | undefined {
   if (!call.id.startsWith(IDEMPOTENT_CALL_PREFIX)) return undefined
-  return createHash('sha256').update(canonical(call)).digest('base64').slice(0, HASH_LENGTH)
+  return createHash('sha256').update(canonical(call, rules)).digest('base64').slice(0, HASH_LENGTH)
 }
 
 /** Returns the outcome of the earlier call if `call` is a retry of it, and otherwise an error. */
-export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall): Uint8Array {
-  if (argsHash === undefined || argsHash === argsHashOf(call)) return outcome
+export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall, rules: ArgumentRules): Uint8Array {
+  if (argsHash === undefined || argsHash === argsHashOf(call, rules)) return outcome
   const problem = `the idempotency key was already used for a call of ${call.name} with other arguments`
   const message = `${problem}; use a new key for a new call, and the same arguments for a retry`
   return encode({ failed: 'INVALID_ARGUMENT', message } satisfies Outcome)
 }
 
 /** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */
-function canonical({ name, caller, args }: Call): Uint8Array {
+function canonical(call: Call, rules: ArgumentRules): Uint8Array {
   try {
-    const values = decodeArguments(args)
-    const isStart = caller === INTERNAL_CALLER && name === 'start'
-    return encode(withSortedProperties(isStart ? clientPartOfStart(values) : values))
+    const values = decodeArguments(call.args)
+    return encode(withSortedProperties(rules?.essentialArguments?.(call, values) ?? values))
   } catch {
     // Malformed arguments must fail only their own command.
-    return args
+    return call.args
   }
-}
-
-/** The server adds the other options, such as labels, and may choose different ones for a retry. */
-function clientPartOfStart([input, options]: readonly unknown[]): unknown[] {
-  return [input, (options as RunOptions | undefined)?.signal]
 }
 
 function withSortedProperties(value: unknown): unknown {

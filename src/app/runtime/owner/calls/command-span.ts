@@ -1,7 +1,7 @@
-import { INTERNAL_CALLER } from '../../model/entity/definition.js'
-import type { Call } from '../../model/entity/machine.js'
-import type { EntityKey } from '../../model/entity/rows.js'
-import type { Span, Tracer } from '../base/tracing.js'
+import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
+import type { Call } from '../../../model/entity/machine.js'
+import type { EntityKey } from '../../../model/entity/rows.js'
+import type { Span, Tracer } from '../../base/tracing.js'
 
 /** Starts the span for one execution of a command, which lasts until its commit. A deduplicated retry has none. */
 export function startCommandSpan(tracer: Tracer, { shard: [, type], id }: EntityKey, call: Call): Span {

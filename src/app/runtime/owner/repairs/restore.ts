@@ -1,39 +1,39 @@
-import type { Holdfast } from '../../../client/types.js'
-import { isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
-import { HoldfastError } from '../../../common/base/errors.js'
-import { isId } from '../../model/entity/definition.js'
-import type { EntityMachine, LogTail, Step } from '../../model/entity/machine.js'
-import { restoreState, withoutState } from '../../model/entity/repairs.js'
+import type { Holdfast } from '../../../../client/types.js'
+import { isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { isId } from '../../../model/entity/definition.js'
+import type { LogTail } from '../../../model/entity/machine.js'
+import { restoreState, withoutState } from '../../../model/entity/repairs.js'
 import {
   decideRestore,
   type EntityImage,
   type RestoreOutcome,
   tailOfImage,
   timersOf,
-} from '../../model/entity/restore.js'
-import type { EntityKey } from '../../model/entity/rows.js'
-import { decode } from '../../model/entity/values.js'
-import { readEntity, rowsOldestFirst } from '../base/log.js'
-import type { RestoreRequest } from '../base/messages.js'
-import { readTombstoneMs } from './erasure/tombstones.js'
-import type { ShardServices } from './services.js'
+} from '../../../model/entity/restore.js'
+import type { EntityKey } from '../../../model/entity/rows.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { readEntity, rowsOldestFirst } from '../../base/log.js'
+import type { Respond, RestoreRequest } from '../../base/messages.js'
+import type { Activation } from '../activation.js'
+import { readTombstoneMs } from '../erasure/tombstones.js'
+import { repairOffline } from './offline-repair.js'
 
-/** What a restore uses of the entity's activation. */
-export interface RestoreDeps {
-  readonly shard: ShardServices
-  /** Loads the state at the end of a tail, or the initial state. */
-  load(tail: LogTail | null): EntityMachine
-  record(machine: EntityMachine, step: Step): void
+/** Commits an earlier state of an entity for an operator, and replies with a `RestoreOutcome`. */
+export function restoreEntity(activation: Activation, request: RestoreRequest, respond: Respond): void {
+  const read = () => readCurrentLog(activation.shard.host.ports.db, activation.key)
+  const apply = (log: CurrentLog) => encode({ reply: restoreImage(activation, log, request) })
+  repairOffline(activation, { read, apply }, respond)
 }
 
 /** The log that a restore appends to. */
-export interface CurrentLog {
+interface CurrentLog {
   readonly tail: LogTail | null
   readonly tombstoneMs: number
   readonly oldestRevision: number
 }
 
-export async function readCurrentLog(db: Holdfast, entity: EntityKey): Promise<CurrentLog> {
+async function readCurrentLog(db: Holdfast, entity: EntityKey): Promise<CurrentLog> {
   const [{ tail }, tombstoneMs, oldestRevision] = await Promise.all([
     readEntity(db, entity),
     readTombstoneMs(db, entity),
@@ -60,20 +60,20 @@ const isImage = objectOf({
  *
  * @throws HoldfastError `SUSPENDED` if the image cannot be migrated, `TOO_LARGE` or `INVALID_ARGUMENT`.
  */
-export function restoreImage(
-  deps: RestoreDeps,
+function restoreImage(
+  activation: Activation,
   { tail, tombstoneMs, oldestRevision }: CurrentLog,
   request: RestoreRequest,
 ): RestoreOutcome {
-  const { shard } = deps
+  const { shard } = activation
   const stored = decode<EntityImage>(request.image)
   if (!isImage(stored)) throw new HoldfastError('INVALID_ARGUMENT', 'the state to restore is malformed')
   if (stored.schemaVersion > shard.definition.schemaVersion) {
     const reason = `its state has version ${stored.schemaVersion}, which is newer than the host's; deploy that version first`
     return { status: 'conflict', reason }
   }
-  const image = { ...stored, state: deps.load(tailOfImage(stored)).state }
-  const machine = deps.load(tail && withoutState(tail))
+  const image = { ...stored, state: activation.machineAt(tailOfImage(stored)).state }
+  const machine = activation.machineAt(tail && withoutState(tail))
   if (tail === null) machine.startLogAfter(shard.fence.summary)
 
   const nowMs = shard.nowMs()
@@ -86,7 +86,7 @@ export function restoreImage(
     tombstoneMs,
     oldestRevision,
     historyErasedAt,
-    state: stateOf(deps, tail),
+    state: stateOf(activation, tail),
   }
   const outcome = decideRestore(target, image, request, nowMs)
   if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
@@ -94,14 +94,14 @@ export function restoreImage(
   const timers = timersOf(image).filter(({ dueMs }) => dueMs > nowMs || request.dueTimers === 'fire')
   // A dry run builds the step too, to find out whether it can be stored.
   const step = restoreState(machine, { ...image, timers }, nowMs)
-  if (!request.dryRun) deps.record(machine, step)
+  if (!request.dryRun) activation.record(machine, step)
   return outcome
 }
 
 /** Returns undefined if the state cannot be loaded, which may be the very reason for the restore. */
-function stateOf(deps: RestoreDeps, tail: LogTail | null): unknown {
+function stateOf(activation: Activation, tail: LogTail | null): unknown {
   try {
-    return deps.load(tail).state
+    return activation.machineAt(tail).state
   } catch (error) {
     if (error instanceof HoldfastError && error.code === 'SUSPENDED') return undefined
     throw error

@@ -4,7 +4,7 @@
  * Once a use is counted, the name never has the same ordinal again. Other names keep theirs, unless their hashes collide
  * or the list overflows. That starts the next generation, in which every name has a new ordinal.
  */
-import { hash, type UseCounts } from './rows.js'
+import { hash, type UseCounts } from '../../entity/rows.js'
 
 /** A shard's record holds such a list, and is rewritten by every batch. */
 const RECENT_MAX = 32

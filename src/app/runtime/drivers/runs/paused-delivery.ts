@@ -1,7 +1,7 @@
-import type { EntityMachine } from '../../model/entity/machine.js'
-import type { PendingMessage } from '../../model/entity/rows.js'
-import { isFinished } from '../../model/workflow/state/run.js'
-import type { Registry } from '../routing/registry.js'
+import type { EntityMachine } from '../../../model/entity/machine.js'
+import type { PendingMessage } from '../../../model/entity/rows.js'
+import { isFinished } from '../../../model/workflow/state/run.js'
+import type { Registry } from '../../routing/registry.js'
 
 /**
  * Whether a run of a paused app delivers its messages to one receiver. It does so only to complete an operator's repair,

@@ -1,0 +1,162 @@
+/** Reads the store to find earlier attempts of calls. deduplicator.ts explains when that is needed, and why it is enough. */
+
+import type { StoredCommit } from '../../../model/entity/commit.js'
+import type { Call } from '../../../model/entity/machine.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
+import { receiptKey } from '../../../model/entity/receipts.js'
+import { type EntityKey, hash } from '../../../model/entity/rows.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { rowsNewestFirst } from '../../base/log.js'
+import { IDEMPOTENT_CALL_PREFIX } from '../../base/messages.js'
+import type { AppPorts } from '../../base/ports.js'
+import { type EarlierCall, hasRecord, readRecord } from './idempotency.js'
+
+/** The number of idempotency records that one search reads concurrently. */
+const RECORD_READS_MAX = 64
+
+type SearchPorts = Pick<AppPorts, 'db' | 'limits'>
+
+/** The calls of one request, and what the store says about them. */
+export interface CallLookup {
+  readonly calls: readonly Call[]
+  /** Null until the first search has ended. */
+  searchResult: SearchResult | null
+}
+
+/** A call that is in neither collection has no commit up to `upToRevision`. */
+export interface SearchResult {
+  readonly upToRevision: number
+  /** By call id. */
+  readonly earlierCalls: ReadonlyMap<string, EarlierCall>
+  /** The ids of the calls that were not found, and are older than the history that could be searched. */
+  readonly tooOld: ReadonlySet<string>
+}
+
+/** The committed part of an entity's log. */
+interface SearchedLog {
+  readonly key: EntityKey
+  readonly upToRevision: number
+}
+
+/** What a backward scan of the log has seen. */
+interface Scan {
+  readonly earlierCalls: ReadonlyMap<string, EarlierCall>
+  /** The scan has read every commit from this revision on. It is 1 if the scan has reached the start of the log. */
+  readonly fromRevision: number
+  /** The scan has seen the call of every commit that is later than this time. */
+  readonly afterMs: number
+  /** For the commits among those whose content has been erased, the hashes of their call ids. */
+  readonly erasedCalls: ReadonlySet<number>
+}
+
+/** Updates the `searchResult` of each lookup. One pass over the log serves them all. */
+export async function searchEarlierCalls(
+  ports: SearchPorts,
+  log: SearchedLog,
+  lookups: readonly CallLookup[],
+): Promise<void> {
+  const calls = lookups.flatMap((lookup) => lookup.calls)
+  const records = await readRecords(ports, log.key, calls.filter(hasRecord))
+
+  const loggedCalls = calls.filter((call) => !hasRecord(call))
+  const searchedUpTo = lookups.reduce((min, lookup) => Math.min(min, searchedRevisionOf(lookup)), log.upToRevision)
+  const scan = await scanLog(ports, log, { calls: loggedCalls, afterRevision: searchedUpTo })
+
+  const missing = loggedCalls.filter(({ id }) => !scan.earlierCalls.has(id))
+  const receipts = await readReceipts(ports, log.key, missing)
+
+  const found = new Map([...records, ...scan.earlierCalls, ...receipts])
+  for (const lookup of lookups) {
+    const earlierCalls = new Map(lookup.searchResult?.earlierCalls)
+    const tooOld = new Set(lookup.searchResult?.tooOld)
+    for (const call of lookup.calls) {
+      const earlier = earlierCalls.get(call.id) ?? found.get(call.id)
+      if (earlier !== undefined) earlierCalls.set(call.id, earlier)
+      else if (!hasRecord(call) && !rulesOut(scan, call, lookup)) tooOld.add(call.id)
+    }
+    lookup.searchResult = { upToRevision: log.upToRevision, earlierCalls, tooOld }
+  }
+}
+
+function searchedRevisionOf({ searchResult }: CallLookup): number {
+  return searchResult?.upToRevision ?? 0
+}
+
+/** Returns whether a scan that has not found a call has covered all the commits in which it could be. */
+function rulesOut(scan: Scan, { id, issuedAt }: Call, lookup: CallLookup): boolean {
+  const reachesEarlierSearch = scan.fromRevision <= searchedRevisionOf(lookup) + 1
+  const reachesIssueTime = scan.afterMs < issuedAt && !scan.erasedCalls.has(hash(id))
+  return reachesEarlierSearch || reachesIssueTime
+}
+
+/** Reads the log backward until all calls are found, or no older commit can have one. It stops at `afterRevision`. */
+async function scanLog(
+  { db, limits }: SearchPorts,
+  { key, upToRevision }: SearchedLog,
+  { calls, afterRevision }: { readonly calls: readonly Call[]; readonly afterRevision: number },
+): Promise<Scan> {
+  const earlierCalls = new Map<string, EarlierCall>()
+  let scan: Scan = {
+    earlierCalls,
+    fromRevision: upToRevision + 1,
+    afterMs: Number.POSITIVE_INFINITY,
+    erasedCalls: new Set(),
+  }
+  if (calls.length === 0) return scan
+
+  const wanted = new Set(calls.map(({ id }) => id))
+  const issuedAtMin = earliestIssueTime(calls)
+  // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
+  const trustedIssuedAtMin = earliestIssueTime(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
+  for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, upToRevision)) {
+    if (rowType !== 'commit') continue
+    const { timeMs, call, outcome, isFirst, erased } = decode<StoredCommit>(bytes)
+    if (erased !== undefined)
+      return { earlierCalls, fromRevision: revision + 1, afterMs: erased.afterMs, erasedCalls: new Set(erased.calls) }
+    // A log may start above revision 1. Reaching its first commit still means that the whole log has been searched.
+    scan = { ...scan, fromRevision: isFirst ? 1 : revision, afterMs: timeMs }
+    if (call !== undefined && wanted.has(call.id)) {
+      wanted.delete(call.id)
+      earlierCalls.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })
+    }
+    if (wanted.size === 0 || timeMs < issuedAtMin || revision <= afterRevision + 1) break
+    const commitsRead = upToRevision - revision + 1
+    if (timeMs < trustedIssuedAtMin && limits.exceeds('keySearchCommitsMax', commitsRead + 1)) break
+  }
+  return scan
+}
+
+async function readRecords(
+  { db }: SearchPorts,
+  key: EntityKey,
+  calls: readonly Call[],
+): Promise<Map<string, EarlierCall>> {
+  const records = new Map<string, EarlierCall>()
+  const read = async (id: string) => {
+    const record = await readRecord(db, key, id)
+    if (record !== undefined) records.set(id, record)
+  }
+  const ids = [...new Set(calls.map(({ id }) => id))]
+  for (let at = 0; at < ids.length; at += RECORD_READS_MAX) {
+    await Promise.all(ids.slice(at, at + RECORD_READS_MAX).map(read))
+  }
+  return records
+}
+
+async function readReceipts(
+  { db }: SearchPorts,
+  key: EntityKey,
+  calls: readonly Call[],
+): Promise<Map<string, EarlierCall>> {
+  const receipts = new Map<string, EarlierCall>()
+  const ids = new Set(calls.filter(({ receipt }) => receipt === 'keep').map(({ id }) => id))
+  for (const id of ids) {
+    const outcome = await db.get<Outcome>(receiptKey(key, id))
+    if (outcome !== undefined) receipts.set(id, { outcome: encode(outcome) })
+  }
+  return receipts
+}
+
+function earliestIssueTime(calls: readonly Call[]): number {
+  return calls.reduce((min, { issuedAt }) => Math.min(min, issuedAt), Number.POSITIVE_INFINITY)
+}

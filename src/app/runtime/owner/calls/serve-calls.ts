@@ -1,0 +1,219 @@
+/** Serves a request with calls: it waits until each can be classified, runs the new ones, and replies after the commit. */
+import { assertNever } from '../../../../common/base/assert.js'
+import { type Call, ReceiverFullError } from '../../../model/entity/machine.js'
+import type { Receiver } from '../../../model/entity/message-queues.js'
+import { type Outcome, RejectedError } from '../../../model/entity/outcome.js'
+import { MESSAGE_EXPIRED, receiptRow } from '../../../model/entity/receipts.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import { decodeArguments, encode } from '../../../model/entity/values.js'
+import { type CallsRequest, failureOf, overloaded, type Respond, unavailable } from '../../base/messages.js'
+import { withTraceparent } from '../../base/tracing.js'
+import type { Activation, LoadedEntity } from '../activation.js'
+import { outboxFull } from '../backpressure.js'
+import { cpuAccountsOf } from '../cpu-quotas.js'
+import { logHandlerError } from '../log-messages.js'
+import { startCommandSpan } from './command-span.js'
+import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
+import type { CallLookup } from './log-search.js'
+
+/** A request while it is being served. */
+interface CallBatch extends CallLookup {
+  readonly activation: Activation
+  readonly respond: Respond
+  /** See `CallsRequest`. */
+  readonly senderOutboxBytes: number | undefined
+}
+
+/** The entity must not be loading. */
+export function serveCalls(activation: Activation, { calls, senderOutboxBytes }: CallsRequest, respond: Respond): void {
+  advance({ activation, calls, senderOutboxBytes, respond, searchResult: null })
+}
+
+/** Runs the calls, unless they have to wait. Anything may change during a wait, so all checks are repeated after it. */
+function advance(batch: CallBatch): void {
+  const { activation, calls, respond } = batch
+  const { shard, loaded } = activation
+  if (loaded === null) return activation.respondWithLoadFailure(respond)
+  const { machine, deduplicator } = loaded
+
+  const nowMs = shard.nowMs()
+  if (calls.some(({ issuedAt }) => machine.limits.exceeds('callTimeAheadMsMax', issuedAt - nowMs)))
+    return respond(unavailable("the call's timestamp is ahead of the host's estimate of the cluster time"))
+  if (calls.some(({ issuedAt }) => shard.isBeforeClaim(issuedAt))) activation.hasCallFromBeforeClaim = true
+
+  const { driver } = shard
+  const deferral = calls[0] && driver?.deferralOf?.(machine, calls[0])
+  if (deferral) return shard.confirmOwnership(() => respond(deferral))
+  if (driver?.maybeHold?.(activation, batch, () => resume(batch))) return
+
+  if (calls.some((call) => deduplicator.classify(call, batch, machine).kind === 'needsRead'))
+    return deduplicator.read(batch, machine, {
+      done: () => resume(batch),
+      failed: (error) => respond(failureOf(error)),
+    })
+  runAndRespond(batch, loaded, nowMs)
+}
+
+function resume(batch: CallBatch): void {
+  const { activation, respond } = batch
+  const isInMemory = activation.shard.activations.get(activation.key.id) === activation
+  if (isInMemory) activation.whenLoaded(() => advance(batch))
+  else respond(unavailable('the entity was evicted while the call was waiting'))
+}
+
+/** Answers as many of the calls as it can, in order. The caller sends the rest again. */
+function runAndRespond(batch: CallBatch, loaded: LoadedEntity, nowMs: number): void {
+  const { activation, calls, respond } = batch
+  const { shard } = activation
+  const { machine } = loaded
+  const { load } = shard.host
+  const outcomes: Uint8Array[] = []
+  const loadBytesBefore = load.bytes
+  let outcomeBytes = 0
+  for (const call of calls) {
+    const isFirst = outcomes.length === 0
+    if (!isFirst && shard.driver?.deferralOf?.(machine, call)) break
+    const outcome = outcomeOf(batch, loaded, call, nowMs)
+    if (outcome === null) break
+    if (outcome instanceof ReceiverFullError) {
+      if (isFirst) return refuse(batch, loaded, call, outcome.receiver)
+      break
+    }
+    outcomes.push(outcome)
+    outcomeBytes += outcome.length
+    // The call may have created the entity, whose watchers must be present before the next call runs.
+    activation.presence?.runDueHandlers()
+    if (activation.machine === null) break
+    const writtenBytes = load.bytes - loadBytesBefore
+    if (machine.limits.exceeds('messageBytesTarget', outcomeBytes + writtenBytes)) break
+  }
+  if (outcomes.length === 0) return respond(overloaded(machine.definition.type))
+  shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+}
+
+/** Returns the encoded outcome, or null if the call has to wait for a later request. */
+function outcomeOf(
+  batch: CallBatch,
+  loaded: LoadedEntity,
+  call: Call,
+  nowMs: number,
+): Uint8Array | ReceiverFullError | null {
+  const { shard, key } = batch.activation
+  const verdict = loaded.deduplicator.classify(call, batch, loaded.machine)
+  switch (verdict.kind) {
+    case 'new':
+      return tryCall(batch, loaded, call, { nowMs, isExpired: false })
+    case 'repeated':
+      return repeatedOutcome(call, verdict.earlier, shard.driver)
+    case 'tooOld':
+      // The sender of a call with a receipt can tell that it has not run, and sends it again. See receipts.ts.
+      return call.receipt ? tryCall(batch, loaded, call, { nowMs, isExpired: true }) : tooOldOutcome(key)
+    case 'needsRead':
+      // The request contains one idempotency key twice, and the first of the two calls has just run.
+      return null
+    default:
+      return assertNever(verdict)
+  }
+}
+
+interface CallConditions {
+  readonly nowMs: number
+  /** The call is rejected with `MESSAGE_EXPIRED`. That is committed, so that no other delivery of it can still run. */
+  readonly isExpired: boolean
+}
+
+/** Runs a call, unless the host has to yield, the call is turned away, or it would send to a full receiver. */
+function tryCall(
+  batch: CallBatch,
+  loaded: LoadedEntity,
+  call: Call,
+  conditions: CallConditions,
+): Uint8Array | ReceiverFullError | null {
+  const { activation } = batch
+  const { shard, key } = activation
+  if (shard.host.slice.isUsedUp()) return null
+  if (call.receipt === 'release') {
+    const [releasedCallId] = decodeArguments(call.args)
+    shard.commits.add([receiptRow(key, String(releasedCallId), null)])
+    return encode({})
+  }
+  // These outcomes are not committed, so a retry with the same idempotency key can still succeed.
+  const turnedAway =
+    shard.driver?.refusalOf?.(loaded.machine, call) ??
+    shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(call.caller, call.visitor))
+  if (turnedAway !== null) return encode(turnedAway)
+  try {
+    return runCall(batch, loaded, call, conditions)
+  } catch (error) {
+    if (!(error instanceof ReceiverFullError)) throw error
+    activation.reloadIfStale()
+    return error
+  }
+}
+
+/**
+ * Runs the command, and adds its step to the shard's next batch.
+ *
+ * @throws ReceiverFullError if the step has been undone.
+ */
+function runCall(
+  { activation, senderOutboxBytes }: CallBatch,
+  { machine, deduplicator }: LoadedEntity,
+  call: Call,
+  { nowMs, isExpired }: CallConditions,
+): Uint8Array {
+  const { shard, key, guard } = activation
+  const { driver, host } = shard
+  const { tracer, metrics, logger } = host.ports
+  const handler = `the command ${call.name}`
+  const timeLimit = guard.timeLimitOf(handler)
+  const invocation = { handler, input: call.args, timeLimit }
+  const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : guard.quarantineErrorOf(invocation)
+  const gate = activation.outbox?.backpressure?.gateForCall(machine, call, senderOutboxBytes)
+  const accounts = cpuAccountsOf(call.caller, call.visitor)
+  const span = tracer && startCommandSpan(tracer, key, call)
+  const tracedCall = withTraceparent(call, span?.traceparent)
+
+  machine.driverData = driver?.dataForCall?.(activation)
+  const takeStep = () =>
+    machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))
+  const takeTracedStep = span ? () => span.run(takeStep) : takeStep
+  const { step, outcome, failure } = host.cpuQuotas.meter(accounts, () => guard.run(takeTracedStep, invocation))
+
+  deduplicator.onRun(call)
+  if (call.receipt === 'keep' && !isExpired) step.rows.push(receiptRow(key, call.id, outcome))
+  if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
+  activation.record(machine, step, accounts)
+
+  const result = failure === null ? resultOf(step.commit.outcome!) : 'failed'
+  metrics?.onCall(machine.definition.type, result)
+  if (span) shard.commits.afterCommit(() => span.end({ 'holdfast.outcome': result }, failure?.message))
+  if (failure !== null && failure.code !== 'INVALID_ARGUMENT') logHandlerError(logger, failure)
+  activation.reloadIfStale()
+  return outcome
+}
+
+function resultOf(outcome: Outcome): 'ok' | 'rejected' {
+  return 'rejected' in outcome ? 'rejected' : 'ok'
+}
+
+/** Tells the caller to retry once the receiver has caught up, or to give up if the receiver is not catching up. */
+function refuse(
+  { activation, respond }: CallBatch,
+  { machine, deduplicator }: LoadedEntity,
+  call: Call,
+  receiver: Receiver,
+): void {
+  const { shard, outbox } = activation
+  deduplicator.onRefused(call)
+  outbox?.backpressure?.onCallRefused(machine, call)
+  const reply = outboxFull(machine, receiver)
+  const isStalled = outbox?.isStalled(machine.pending, receiver, shard.nowMs())
+  shard.afterConfirmedCommit(() => respond(isStalled ? { ...reply, failsFirstCall: true } : reply))
+}
+
+function tooOldOutcome(entity: EntityKey): Uint8Array {
+  const problem = `the call is older than the history that ${entityName(entity)} keeps or searches, and may have run`
+  const message = `${problem}; check the entity's state before making a new call`
+  return encode({ failed: 'OUTCOME_UNKNOWN', message } satisfies Outcome)
+}

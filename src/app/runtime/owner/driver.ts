@@ -1,0 +1,58 @@
+import type { Call, EntityMachine, Step } from '../../model/entity/machine.js'
+import type { Outcome } from '../../model/entity/outcome.js'
+import type { PendingMessage } from '../../model/entity/rows.js'
+import type { DeleteRunRequest, Failure, HostRequest, Obstacle, Respond, RunRequest } from '../base/messages.js'
+
+/** A request with calls that a driver may hold back. */
+export interface HeldCalls {
+  readonly calls: readonly Call[]
+  readonly respond: Respond
+}
+
+/**
+ * What a built-in type adds to its shard, such as dispatching the tasks of workflow runs. The owner asks the driver what
+ * to do, and so needs to know none of these types. A driver lives for one claim. The user's entities have none.
+ *
+ * `Entity` is always `Activation`, which this file cannot import without a cycle.
+ */
+export interface ShardDriver<Entity> {
+  /** Called once the claim is committed. */
+  start(): void
+  /** Called when the claim ends. */
+  stop(): void
+  /** Called every few seconds. */
+  sweep?(nowMs: number): void
+
+  /** Called when an entity has been loaded, or has taken a step that is not committed yet. */
+  onChange(entity: Entity, step: Step | 'loaded'): void
+  /** Called with a step that is about to join a batch. It may add rows to the step. */
+  beforeCommit?(entity: Entity, step: Step): void
+  /** Returns the fields that identify an entity in the warnings that are logged for its events. */
+  logFieldsOf?(id: string): Record<string, string>
+  /** Whether an unused entity is evicted at the next sweep, instead of after the idle timeout. */
+  isDormant?(machine: EntityMachine): boolean
+
+  /** Whether the request must be refused with OVERLOADED. */
+  isOverloadedBy?(request: HostRequest): boolean
+  /** Serves a request that only workflow runs understand. The entity is loaded. */
+  serve?(entity: Entity, request: RunRequest, respond: Respond): void
+  deleteRun?(request: DeleteRunRequest): Promise<Obstacle | null>
+
+  /** Returns a retryable failure if the call has arrived too early. */
+  deferralOf?(machine: EntityMachine, call: Call): Failure | null
+  /** Returns true if the calls must wait for the store. The driver then calls `resume`, or fails them through `respond`. */
+  maybeHold?(entity: Entity, calls: HeldCalls, resume: () => void): boolean
+  /** Returns the outcome of a call that must neither run nor appear in the entity's log. */
+  refusalOf?(machine: EntityMachine, call: Call): Outcome | null
+  /** Returns what the command of the next call gets as `Sender.driverData`. */
+  dataForCall?(entity: Entity): unknown
+  /** Returns those of a call's arguments that a retry with the same idempotency key must repeat. By default it is all. */
+  essentialArguments?(call: Call, values: readonly unknown[]): readonly unknown[]
+
+  /** Set if the entities limit their own outboxes. `Backpressure` then undoes none of their steps. */
+  readonly pacesMessages?: true
+  /** Called after each failed attempt to deliver a message. */
+  onUndelivered?(entity: Entity, message: PendingMessage, reason: Failure): void
+  /** Whether an entity's messages to one receiver are delivered although the app is paused. By default none is. */
+  deliversWhilePaused?(machine: EntityMachine, messages: readonly PendingMessage[]): boolean
+}

@@ -1,0 +1,77 @@
+import { invalidArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { StoredCommit } from '../../../model/entity/commit.js'
+import { protectBuiltIns } from '../../../model/entity/isolation/built-ins.js'
+import type { LogTail } from '../../../model/entity/machine.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import { replaceState, withoutState } from '../../../model/entity/repairs.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import { decode, encodeChecked } from '../../../model/entity/values.js'
+import { entityExists, readEntity, readTail, rowsOldestFirst, trimmedError } from '../../base/log.js'
+import type { RebuildRequest, Respond } from '../../base/messages.js'
+import type { Activation } from '../activation.js'
+import { repairOffline } from './offline-repair.js'
+
+/** Replaces an entity's state with the one that the current reducers compute from its events, for an operator. */
+export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildRequest, respond: Respond): void {
+  const { shard, key } = activation
+  const { db, limits } = shard.host.ports
+  const read = async () => {
+    const { tail } = await readEntity(db, key)
+    if (tail === null || !entityExists(tail)) throw new HoldfastError('NOT_FOUND', `${entityName(key)} does not exist`)
+    return { tail, state: await rebuildState(activation, tail, from) }
+  }
+  const apply = ({ tail, state }: { tail: LogTail; state: unknown }) => {
+    const machine = activation.machineAt(withoutState(tail))
+    // A dry run builds the step too, to find out whether it can be stored.
+    const step = replaceState(machine, state, shard.nowMs())
+    const reply = { revision: dryRun ? tail.revision : step.revision, state }
+    const outcome = encodeChecked('the state', { reply }, limits)
+    if (!dryRun) activation.record(machine, step)
+    return outcome
+  }
+  repairOffline(activation, { read, apply }, respond)
+}
+
+/**
+ * Computes the state that the current reducers give to an entity whose log ends with `tail`. It applies the events after
+ * the revision `after` to the state at that revision. Without `after`, it applies all events to the initial state. No
+ * events lead to a restored state, so it never starts before the last restore.
+ *
+ * @throws HoldfastError `COMPACTED` if those commits are no longer kept, `COMMAND_FAILED` if a reducer fails, or
+ * `INVALID_ARGUMENT`.
+ */
+async function rebuildState(activation: Activation, tail: LogTail, after: number | null): Promise<unknown> {
+  const { shard, key, guard } = activation
+  const { db } = shard.host.ports
+  const createdRevision = tail.snapshot.createdRevision!
+  const restoredAt = tail.snapshot.lastRestore?.revision ?? 0
+  const lowest = Math.max(createdRevision, restoredAt)
+  const from = after ?? (restoredAt === lowest ? restoredAt : null)
+  if (from !== null && (from < lowest || from > tail.revision))
+    throw invalidArgument('from', from, `a revision of ${entityName(key)} from ${lowest} to ${tail.revision}`)
+  const start = from === null ? null : (await readTail(db, key, from)).tail
+  if (from !== null && start === null) throw trimmedError(key, from)
+  const machine = activation.machineAt(start)
+  let next = from === null ? createdRevision : from + 1
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, { after: next - 1, upTo: tail.revision })) {
+    if (rowType !== 'commit') continue
+    const { events = [], erased } = decode<StoredCommit>(bytes)
+    if (revision !== next || erased) throw historyGoneError(key, revision)
+    next++
+    for (const event of events) {
+      try {
+        guard.run(() => protectBuiltIns(() => machine.replayEvents([event])))
+      } catch (error) {
+        const what = `${entityName(key)} was not rebuilt, because the event ${event[0]} of commit ${revision} failed`
+        throw new HoldfastError('COMMAND_FAILED', `${what}: ${messageOf(error)}`, { cause: error })
+      }
+    }
+  }
+  return machine.state
+}
+
+function historyGoneError(key: EntityKey, oldest: number): HoldfastError {
+  const advice = `to keep the state as of that commit and apply the later events again, rebuild from ${oldest}`
+  return trimmedError(key, Math.max(1, oldest - 1), `the oldest is ${oldest}: ${advice}`)
+}

@@ -1,0 +1,84 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { assertNever } from '../../../common/base/assert.js'
+import {
+  DONE,
+  type EventsRequest,
+  failure,
+  type HostRequest,
+  type Respond,
+  type RunRequest,
+  unavailable,
+  type WatchRequest,
+} from '../base/messages.js'
+import type { Activation } from './activation.js'
+import { serveCalls } from './calls/serve-calls.js'
+import { serveQuery, serveStateAt } from './queries.js'
+import { repairDeadLetter } from './repairs/dead-letters.js'
+import { deleteEntity } from './repairs/delete.js'
+import { discardMessages } from './repairs/discard-messages.js'
+import { rebuildEntity } from './repairs/rebuild.js'
+import { restoreEntity } from './repairs/restore.js'
+import { resumeEntity } from './repairs/resume.js'
+
+/** Passes a request that its shard has admitted to the code that serves it, as soon as the entity is not being loaded. */
+export function serveRequest(activation: Activation, request: HostRequest, respond: Respond): void {
+  activation.markUsed()
+  // Leases are not stored, so they need not wait for a load.
+  if (request.op === 'leases') return respond(activation.presence?.serve(request) ?? DONE)
+  if (activation.isLoading) return activation.whenLoaded(() => serveRequest(activation, request, respond))
+  const { machine, shard } = activation
+  switch (request.op) {
+    case 'calls':
+      return serveCalls(activation, request, respond)
+    case 'query':
+      if (machine === null) return activation.respondWithLoadFailure(respond)
+      return serveQuery(activation, machine, request, respond)
+    case 'state':
+      return serveStateAt(activation, request.revision, respond)
+    case 'events':
+    case 'watch':
+      return serveWatch(activation, request, respond)
+    case 'report':
+    case 'result':
+    case 'answer':
+    case 'published':
+    case 'output':
+      return serveThroughDriver(activation, request, respond)
+    case 'resume':
+      return resumeEntity(activation, respond)
+    case 'delete':
+      return deleteEntity(activation, request.revision, respond)
+    case 'rebuild':
+      return rebuildEntity(activation, request, respond)
+    case 'restore':
+      return restoreEntity(activation, request, respond)
+    case 'discardMessages':
+      return discardMessages(activation, request, respond)
+    case 'resend':
+    case 'discard':
+      return repairDeadLetter(activation, request, respond)
+    case 'eraseHistory':
+    case 'deleteRun':
+      return shard.serveErasure(request, respond)
+    case 'index':
+      return respond(unavailable('an index is not served by the owner of a shard'))
+    default:
+      return assertNever(request)
+  }
+}
+
+function serveWatch(activation: Activation, request: EventsRequest | WatchRequest, respond: Respond): void {
+  const { machine, live } = activation
+  if (machine === null) return activation.respondWithLoadFailure(respond)
+  if (request.op === 'events' || !request.isLive) return activation.openWatchers().poll(machine, request, respond)
+  if (live === null)
+    return respond(failure(invalidArgument('the type', request.type, 'an entity type with a live state')))
+  live.views.poll(request, respond)
+}
+
+function serveThroughDriver(activation: Activation, request: RunRequest, respond: Respond): void {
+  const { driver } = activation.shard
+  if (activation.machine === null) return activation.respondWithLoadFailure(respond)
+  if (driver?.serve === undefined) return respond(failure(invalidArgument('the type', request.type, 'a workflow')))
+  driver.serve(activation, request, respond)
+}
