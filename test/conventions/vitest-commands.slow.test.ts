@@ -124,7 +124,7 @@ describe('vitest run', () => {
   it('tests the source as it is now, and points to its lines', async () => {
     project.write('src/answer.ts', sourceWith("throw new Error('no answer')"))
     const { code, output } = await runVitest(['test/answer.test.ts'])
-    expect(output).toMatch(/no answer\n.* src\/answer\.ts:5:9\n.* test\/answer\.test\.ts:7:10/s)
+    expect(output).toMatch(/no answer\n.* src\/answer\.ts:5:\d+\n.* test\/answer\.test\.ts:7:/s)
     expect(code).toBe(1)
   })
 

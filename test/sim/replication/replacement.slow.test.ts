@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { Client, split } from '../../store/replicas/requests.js'
+import { sampleSeeds } from '../../support/cases.js'
 import { expectValues, fill, replicasOf } from '../helpers.js'
 
 const DATA = 2
@@ -118,7 +119,7 @@ describe('a node that was down for too long', () => {
 })
 
 describe('replica replacement', () => {
-  it.each([1, 2, 3, 4, 5, 6])(
+  it.each(sampleSeeds([1, 2, 3, 4, 5, 6]))(
     'completes without data loss while random nodes crash repeatedly (seed %i)',
     async (seed) => {
       const cluster = await startCluster({
@@ -154,7 +155,7 @@ describe('replica replacement', () => {
     },
   )
 
-  it.each([1, 2, 3])(
+  it.each(sampleSeeds([1, 2, 3]))(
     'is finished by the next leader if the leader crashes at every membership change (seed %i)',
     async (seed) => {
       const cluster = await startCluster({ seed: `leader ${seed}` })
