@@ -7,6 +7,7 @@ import { CHALLENGE } from '../../common/security/http.js'
 import type { App } from '../model/app-types.js'
 import { definitionOf } from '../model/entity/definition.js'
 import { messageOf } from '../model/entity/outcome.js'
+import { queryRun } from '../model/workflow/commands/protocol.js'
 import { workflowOf } from '../model/workflow/definitions/definition.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Tracer } from '../runtime/base/tracing.js'
@@ -101,8 +102,7 @@ export class HttpService {
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
       admission: new Admission(deps, options.clientLimits),
       proxies: new TrustedProxies(options.trustedProxies ?? [], deps.logger),
-      readRunOwner: (workflow, id) =>
-        deps.app.entity(workflow, id).query('owner') as Promise<string | null | undefined>,
+      readRunOwner: (workflow, id) => queryRun(deps.app.entity(workflow, id), 'owner'),
       isPaused: () => deps.pause?.isPaused === true,
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),

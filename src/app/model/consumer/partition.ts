@@ -8,6 +8,13 @@ import { expectArgument } from '../../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { RejectedError } from '../entity/outcome.js'
 import { compareIds, type RowKey, shardNumber } from '../entity/rows.js'
+import {
+  type CommandHandlers,
+  command,
+  defineCommands,
+  type NoFields,
+  toEntityCommands,
+} from '../entity/typed-commands.js'
 import type { Context } from '../entity/types.js'
 
 export interface CommitId {
@@ -106,25 +113,31 @@ const events = {
 
 export type PartitionContext = Context<PartitionState, typeof events>
 
+/** The repairs of `ConsumerHandle`, as they reach one partition. */
+export const partitionCommands = defineCommands({
+  retry: command<NoFields>({}),
+  acknowledgeMissed: command<NoFields>({}),
+  skip: command<CommitId>({ id: 0, revision: 1 }),
+})
+
+const handlers: CommandHandlers<typeof partitionCommands, PartitionContext> = {
+  /** Clears the crash records of `CrashGuard`. The retry itself is done by `PartitionDriver`, after any command. */
+  retry(ctx) {
+    const ids = ctx.state.unfinished.map(({ id }) => id)
+    if (ids.length > 0) ctx.emit('callsCleared', ids)
+  },
+  acknowledgeMissed: (ctx) => ctx.emit('missedAcknowledged'),
+  skip(ctx, { id, revision }) {
+    expectArgument('the revision', revision, 'a whole number')
+    if (!ctx.state.deadLetters.some((each) => each.id === id))
+      throw new RejectedError('NOT_FOUND', `entity ${id} has no dead letters`)
+    ctx.emit('skipped', { id, revision })
+  },
+}
+
 export function partitionDefinition(name: string, partitions: number): EntityDefinition {
   const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0, unfinished: [] })
-  const commands = {
-    /** Clears the crash records of `CrashGuard`. The retry itself is done by `PartitionDriver`, after any command. */
-    retry(ctx: PartitionContext) {
-      if (ctx.state.unfinished.length > 0)
-        ctx.emit(
-          'callsCleared',
-          ctx.state.unfinished.map(({ id }) => id),
-        )
-    },
-    acknowledgeMissed: (ctx: PartitionContext) => ctx.emit('missedAcknowledged'),
-    skip(ctx: PartitionContext, id: string, revision: number) {
-      expectArgument('the revision', revision, 'a whole number')
-      if (!ctx.state.deadLetters.some((each) => each.id === id))
-        throw new RejectedError('NOT_FOUND', `entity ${id} has no dead letters`)
-      ctx.emit('skipped', { id, revision })
-    },
-  }
+  const commands = toEntityCommands(partitionCommands, handlers)
   return builtInEntity('consumer', name, { shards: partitions, retention: '10m', initialState, events }, { commands })
 }
 

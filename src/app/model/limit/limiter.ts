@@ -5,13 +5,16 @@ import { isEqualValue } from '../entity/equality.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { Outcome } from '../entity/outcome.js'
 import type { PendingMessage, RowWrite } from '../entity/rows.js'
+import { type CommandHandlers, toEntityCommands } from '../entity/typed-commands.js'
 import type { Context } from '../entity/types.js'
 import { decode, encode } from '../entity/values.js'
 import {
   type AcquireReply,
   type Grant,
+  holderCommands,
   LIMITER,
   type LimitSettings,
+  limiterCommands,
   type PermitRequest,
   parseLimiterId,
   parsePermitName,
@@ -45,22 +48,25 @@ export function limiterDefinition(
   hostedLimits: LimiterDefinition['hostedLimits'],
   limits: AppLimits,
 ): LimiterDefinition {
-  const handler =
-    <Args extends unknown[], Result>(action: (ctx: LimiterContext, ...args: Args) => Result) =>
-    (ctx: unknown, ...args: Args) =>
-      withEffects(ctx as LimiterContext, { hostedLimits }, limits, () => action(ctx as LimiterContext, ...args))
-  const commands = {
-    acquire: handler((ctx, tag: string, request: PermitRequest) => {
+  const step = (ctx: unknown, action: () => unknown) =>
+    withEffects(ctx as LimiterContext, { hostedLimits }, limits, action)
+  const handlers: CommandHandlers<typeof limiterCommands, LimiterContext> = {
+    acquire(ctx, { tag, request }) {
       if (!hostedLimits.has(parseLimiterId(ctx.id).name)) adoptSettings(ctx, request)
       return acquire(ctx, permitNameOf(ctx.caller!, tag), request, limits)
-    }),
-    start: handler((ctx, tag: string) => start(ctx, permitNameOf(ctx.caller!, tag))),
-    release: handler((ctx, tag: string, details: Release) => release(ctx, permitNameOf(ctx.caller!, tag), details)),
+    },
+    start: (ctx, { tag }) => start(ctx, permitNameOf(ctx.caller!, tag)),
+    release: (ctx, { tag, details }) => release(ctx, permitNameOf(ctx.caller!, tag), details),
   }
+  const commands = toEntityCommands(limiterCommands, handlers, step)
   const model = { shards: LIMITER.shards, retention: '1m', initialState, events: reducers } as const
   return {
-    ...builtInEntity(LIMITER.category, LIMITER.type, model, { commands, timers: { due: handler(() => {}) } }),
-    onSettled: handler(onGrantSettled),
+    ...builtInEntity(LIMITER.category, LIMITER.type, model, {
+      commands,
+      timers: { due: (ctx) => step(ctx, () => {}) },
+    }),
+    onSettled: (ctx: LimiterContext, message: PendingMessage, outcome: Outcome) =>
+      step(ctx, () => onGrantSettled(ctx, message, outcome)),
     hostedLimits,
   }
 }
@@ -159,11 +165,12 @@ function grantOf({ settings }: LimiterState): Grant {
 
 function sendGrant(ctx: LimiterContext, name: string): void {
   const { workflow, id, tag } = parsePermitName(name)
-  HandlerContext.senderOf(ctx).send({ type: workflow, to: id, name: 'permitGranted', args: [tag, grantOf(ctx.state)] })
+  const call = holderCommands.permitGranted({ tag, grant: grantOf(ctx.state) })
+  HandlerContext.senderOf(ctx).send({ type: workflow, to: id, ...call })
 }
 
 function onGrantSettled(ctx: LimiterContext, { type, to, args }: PendingMessage, outcome: Outcome): void {
-  const name = permitNameOf(`${type}/${to}`, args[0] as string)
+  const name = permitNameOf(`${type}/${to}`, holderCommands.permitGranted.parse(args).tag)
   const isAccepted = 'reply' in outcome && outcome.reply === true
   if (isAccepted || !ctx.state.holders.has(name)) return
   if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') sendGrant(ctx, name)

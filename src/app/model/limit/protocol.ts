@@ -10,6 +10,7 @@
  * permit, and answers the grant of one that it has released with `false`, which frees it.
  */
 import { hash } from '../entity/rows.js'
+import { command, defineCommands } from '../entity/typed-commands.js'
 import type { Priority } from './types.js'
 
 export const LIMITER = { category: 'limiter', type: 'holdfast.limiter', shards: 16 } as const
@@ -55,6 +56,19 @@ export interface Release {
   /** Lets the limiter find a waiter that is stored in a row of its own. */
   readonly position?: Position
 }
+
+/** What a run sends to a limiter. `tag` identifies the permit; see `permitNameOf`. */
+export const limiterCommands = defineCommands({
+  acquire: command<{ tag: string; request: PermitRequest }, AcquireReply>({ tag: 0, request: 1 }),
+  start: command<{ tag: string }>({ tag: 0 }),
+  release: command<{ tag: string; details: Release }>({ tag: 0, details: 1 }),
+})
+
+/** What a limiter sends to a run. */
+export const holderCommands = defineCommands({
+  /** The reply says whether the run still wants the permit. */
+  permitGranted: command<{ tag: string; grant: Grant }, boolean>({ tag: 0, grant: 1 }),
+})
 
 /** Returns the id of the limiter: `name` or `name/key`. A key that is too long for an id ends with its hash. */
 export function limiterIdOf({ name, key }: LimitSpec, fairnessKey: string): string {

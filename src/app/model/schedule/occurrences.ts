@@ -1,7 +1,7 @@
 /** Applies the catch-up and overlap policies. Every due occurrence is skipped, or queued and started from the queue. */
 import { HandlerContext } from '../entity/context.js'
 import { CHILD_ID_PREFIX } from '../workflow/graphs/graph.js'
-import { startChildMessage } from '../workflow/state/child-protocol.js'
+import { childCommands } from '../workflow/state/child-protocol.js'
 import { nextTimeOf } from './cron.js'
 import { QUEUED_MAX, RUNNING_MAX, requireSchedule, type SchedulerContext } from './state.js'
 import type { Occurrence, ScheduledRun } from './types.js'
@@ -70,9 +70,8 @@ export function startRun(
   const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
   const options = { ...(priority && { priority }), ...(labels && { labels }) }
   ctx.emit('started', { name, run, isTriggered })
-  HandlerContext.senderOf(ctx).send(
-    startChildMessage({ ...run, input, fairnessKey: '', depth: 1, tag: null, ...options }),
-  )
+  const start = childCommands.startChild({ input, fairnessKey: '', depth: 1, tag: null, options })
+  HandlerContext.senderOf(ctx).send({ type: workflow, to: run.id, ...start })
   return run
 }
 

@@ -3,8 +3,9 @@ import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/outcome.js'
 import type { PendingMessage } from '../entity/rows.js'
+import { type CommandHandlers, command, defineCommands, toEntityCommands } from '../entity/typed-commands.js'
 import type { RunStatus } from '../workflow/api/types.js'
-import type { ChildOutcome } from '../workflow/state/child-protocol.js'
+import { parentCommands } from '../workflow/state/child-protocol.js'
 import { onDue, overlapProblem, planFromNow, skip, startQueued, startRun } from './occurrences.js'
 import {
   ERROR_LENGTH_MAX,
@@ -18,22 +19,43 @@ import {
 import type { Schedule, ScheduledRun } from './types.js'
 
 export const SCHEDULER = { category: 'scheduler', type: 'holdfast.scheduler', id: 'main' } as const
+
+/** What an operator can do to the schedule `name`. */
+const operatorCommands = defineCommands({
+  pause: command<{ name: string }>({ name: 0 }),
+  resume: command<{ name: string }>({ name: 0 }),
+  trigger: command<{ name: string }, ScheduledRun>({ name: 0 }),
+  delete: command<{ name: string }>({ name: 0 }),
+})
+
 /** Only hosts may call the other commands, with which a user could start any workflow. */
-export const OPERATOR_COMMANDS: readonly string[] = ['pause', 'resume', 'trigger', 'delete']
+export const OPERATOR_COMMANDS: readonly string[] = Object.keys(operatorCommands)
+
+export const schedulerCommands = {
+  ...defineCommands({
+    /** Stores a host's schedules. `generation` is that of the host's deploy, or 0 for a self-managed host. */
+    register: command<{ generation: number; definitions: readonly Schedule[] }>({ generation: 0, definitions: 1 }),
+  }),
+  ...operatorCommands,
+  // The scheduler has no output, so its runs do not send `childWrote`.
+  childEnded: parentCommands.childEnded,
+  childStuck: parentCommands.childStuck,
+  childSucceededLate: parentCommands.childSucceededLate,
+}
 
 /** Whether a host's schedules are stored: once for each deploy, and until the first deploy for every self-managed host. */
 export function acceptsGeneration(state: { readonly generation: number }, generation: number): boolean {
   return generation > state.generation || state.generation === 0
 }
 
-const commands = {
-  register(ctx: SchedulerContext, generation: number, definitions: Schedule[]): void {
+const handlers: CommandHandlers<typeof schedulerCommands, SchedulerContext> = {
+  register(ctx, { generation, definitions }) {
     if (!acceptsGeneration(ctx.state, generation)) return
     // A self-managed host deletes nothing, because it may run only a part of the app.
     if (generation > 0) {
       ctx.emit('deployed', generation)
       for (const name of ctx.state.schedules.keys())
-        if (!definitions.some((each) => each.name === name)) commands.delete(ctx, name)
+        if (!definitions.some((each) => each.name === name)) handlers.delete(ctx, { name })
     }
     for (const definition of definitions) {
       const { name, cron, timeZone } = definition
@@ -44,36 +66,36 @@ const commands = {
     expectScheduleCount(ctx.state.schedules.size)
   },
 
-  pause(ctx: SchedulerContext, name: string): void {
+  pause(ctx, { name }) {
     skip(ctx, name, requireSchedule(ctx.state, name).queued.length, 'it was paused')
     ctx.emit('paused', { name })
     ctx.cancelTimer(`due:${name}`)
   },
 
-  resume(ctx: SchedulerContext, name: string): void {
+  resume(ctx, { name }) {
     if (requireSchedule(ctx.state, name).isPaused) planFromNow(ctx, name)
   },
 
-  trigger(ctx: SchedulerContext, name: string): ScheduledRun {
+  trigger(ctx, { name }) {
     const problem = overlapProblem(ctx, name)
     if (problem !== null) throw new RejectedError('ALREADY_RUNNING', `${problem}; wait, or cancel a run of ${name}`)
     return startRun(ctx, { schedule: name, scheduledAt: ctx.nowMs }, { isTriggered: true })
   },
 
-  delete(ctx: SchedulerContext, name: string): void {
+  delete(ctx, { name }) {
     ctx.emit('deleted', requireSchedule(ctx.state, name).name)
     ctx.cancelTimer(`due:${name}`)
   },
 
   /** A stuck run counts as running, and is repaired like any other run. */
-  childStuck(): void {},
+  childStuck() {},
 
-  childEnded(ctx: SchedulerContext, outcome: ChildOutcome): void {
+  childEnded(ctx, { outcome }) {
     endRun(ctx, ctx.caller!, outcome.status, outcome.status === 'completed' ? undefined : outcome.error.message)
   },
 
   /** A schedule has nothing to undo, and the run itself shows its late result. */
-  childSucceededLate(): void {},
+  childSucceededLate() {},
 }
 
 export const scheduler: EntityDefinition = {
@@ -86,7 +108,7 @@ export const scheduler: EntityDefinition = {
       initialState: (): SchedulerState => ({ generation: 0, schedules: new Map() }),
       events: reducers,
     },
-    { commands, timers: { due: onDue } },
+    { commands: toEntityCommands(schedulerCommands, handlers), timers: { due: onDue } },
   ),
   onSettled,
   warningOf(event, data) {

@@ -4,12 +4,13 @@
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
+import type { RunCommandName } from '../../model/workflow/commands/protocol.js'
 import { ABSENT } from '../../model/workflow/views/listing.js'
 import { type Failure, unavailable } from './messages.js'
 
 /** Long enough for the sender's shard to fail over, and shorter than the default timeout of a call. */
 export const START_WAIT_MS = 5_000
-const WAITING_COMMANDS = ['signal', 'update', 'cancel', 'terminate']
+const WAITING_COMMANDS: readonly string[] = ['signal', 'update', 'cancel', 'terminate'] satisfies RunCommandName[]
 
 /** Returns a failure that makes the caller retry, if the call may have overtaken the start of its run. */
 export function earlyCallFailure({ key, listing }: EntityMachine, call: Call, nowMs: number): Failure | null {

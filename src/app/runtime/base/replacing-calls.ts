@@ -4,6 +4,7 @@ import { entityName } from '../../model/entity/rows.js'
 import { decodeArguments } from '../../model/entity/values.js'
 import type { IdReuse } from '../../model/workflow/api/types.js'
 import { allowsReuse } from '../../model/workflow/commands/id-reuse.js'
+import { runCommands } from '../../model/workflow/commands/protocol.js'
 import { isFinished, type RunEntityState, type RunState } from '../../model/workflow/state/run.js'
 import { START_WAIT_MS } from './early-calls.js'
 import { type Failure, unavailable } from './messages.js'
@@ -31,8 +32,11 @@ export function endingRunFailure(machine: EntityMachine, call: Call, nowMs: numb
 /** Malformed arguments are left for the command to reject. */
 function policyOf({ name, args }: Call): IdReuse | undefined {
   try {
-    const { reuseId } = Object(decodeArguments(args).at(name === 'start' ? 1 : -1))
-    return name === 'start' ? reuseId : (reuseId ?? 'ifFailed')
+    const values = decodeArguments(args)
+    if (name === 'startOver') return 'ifFailed'
+    if (name === 'startChild') return runCommands.startChild.parse(values).options?.reuseId ?? 'ifFailed'
+    const { options } = runCommands.start.parse(values)
+    return typeof options === 'object' ? options.reuseId : undefined
   } catch {
     return undefined
   }

@@ -11,6 +11,7 @@ import {
   INTERNAL_CALLER,
 } from '../../model/entity/definition.js'
 import type { EntityTypeRow } from '../../model/entity/rows.js'
+import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { encodeChecked } from '../../model/entity/values.js'
 import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
@@ -54,19 +55,23 @@ export async function requireEntityType(
   throw notFound(`the ${category}`, type, `${expected}: ${known.join(', ') || 'there is none yet'}`)
 }
 
-/** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */
-export async function callBuiltIn(
+/**
+ * Calls a command of a built-in entity, such as a workflow run.
+ *
+ * @param what - What an error calls the arguments if they cannot be stored.
+ */
+export async function callBuiltIn<Reply>(
   context: AppContext,
   target: RunAddress & {
     readonly category: EntityCategory
     readonly createsEntity?: boolean
     readonly key?: IdempotencyKey | undefined
   },
-  name: string,
-  values: readonly unknown[] | Uint8Array,
-): Promise<unknown> {
+  { name, args: values }: CommandCall<Reply>,
+  what = 'the data',
+): Promise<Reply> {
   const { category, type, createsEntity, key, expectedRun } = target
-  const args = values instanceof Uint8Array ? values : encodeChecked('the data', values, context.limits)
+  const args = encodeChecked(what, values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
   const id = key === undefined ? context.newCallId() : callIdOf(key, `${INTERNAL_CALLER}/${name}`)
@@ -78,7 +83,11 @@ export async function callBuiltIn(
     args,
     ...(expectedRun && { expectedRun }),
   }
-  return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)
+  return context.requests.call(
+    target,
+    createsEntity ? { ...call, createsEntity } : call,
+    context.timeoutMs,
+  ) as Promise<Reply>
 }
 
 /**

@@ -1,10 +1,11 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import { partitionId, partitionOf } from '../../model/consumer/partition.js'
+import { partitionCommands, partitionId, partitionOf } from '../../model/consumer/partition.js'
 import type { ConsumerHandle, ConsumerStatus } from '../../model/consumer/types.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { deleteConsumer } from '../storage/consumers/deletion.js'
 import { readConsumer } from '../storage/inspect/consumers.js'
 import { shardsOf } from '../storage/inspect/lists.js'
@@ -35,11 +36,11 @@ export class ConsumerClient implements ConsumerHandle {
   }
 
   retry(): Promise<void> {
-    return this.#callAllPartitions('retry')
+    return this.#callAllPartitions(partitionCommands.retry({}))
   }
 
   acknowledgeMissed(): Promise<void> {
-    return this.#callAllPartitions('acknowledgeMissed')
+    return this.#callAllPartitions(partitionCommands.acknowledgeMissed({}))
   }
 
   async skip(id: string, revision: number): Promise<void> {
@@ -53,12 +54,8 @@ export class ConsumerClient implements ConsumerHandle {
       )
     const { shards: partitions, source } = await this.#stored()
     const { shards } = await requireEntityType(this.#context, 'entity', source!)
-    await this.#call(
-      partitionId(partitionOf(shardNumber(id, shards), { shards, partitions }), partitions),
-      'skip',
-      id,
-      revision,
-    )
+    const partition = partitionOf(shardNumber(id, shards), { shards, partitions })
+    await this.#call(partitionId(partition, partitions), partitionCommands.skip({ id, revision }))
   }
 
   async delete(): Promise<boolean> {
@@ -69,15 +66,15 @@ export class ConsumerClient implements ConsumerHandle {
     return existed
   }
 
-  async #callAllPartitions(command: string): Promise<void> {
+  async #callAllPartitions(command: CommandCall): Promise<void> {
     const stored = await this.#stored()
     await Promise.all(
       shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), command)),
     )
   }
 
-  #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { category: 'consumer', type: this.#name, id }, command, args)
+  #call(id: string, command: CommandCall): Promise<unknown> {
+    return callBuiltIn(this.#context, { category: 'consumer', type: this.#name, id }, command)
   }
 
   #stored() {

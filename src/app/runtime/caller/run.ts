@@ -11,7 +11,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
-import { encodeChecked } from '../../model/entity/values.js'
+import type { CommandCall } from '../../model/entity/typed-commands.js'
 import type { ExpectedRun } from '../../model/entity/visitor.js'
 import { expectPriority } from '../../model/limit/priority.js'
 import type {
@@ -28,6 +28,7 @@ import type {
 import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/api/start-options.js'
 import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/api/types.js'
 import { isExpectedRun } from '../../model/workflow/commands/owner.js'
+import { runCommands } from '../../model/workflow/commands/protocol.js'
 import { isStalePlan } from '../../model/workflow/commands/restart.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
 import { checkGraph } from '../../model/workflow/graphs/graph.js'
@@ -75,12 +76,11 @@ export async function startRun(
   const sentOptions = [priority, owner, labels, reuseId, signal].every((each) => each === undefined)
     ? fairnessKey
     : runOptions
-  const args = encodeChecked('the graph and input', [sentInput, sentOptions, graph], context.limits)
   const startedAt = await callBuiltIn(
     context,
     { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id, key },
-    'start',
-    args,
+    runCommands.start({ input: sentInput, options: sentOptions, graph }),
+    'the graph and input',
   )
   return typeof startedAt === 'number' ? new RunHandle(context, workflow, id, startedAt) : run
 }
@@ -157,7 +157,7 @@ export class RunHandle implements Run {
   /** The first half of `update`. It returns the second, which waits for the answer. */
   async queueUpdate(name: string, data: unknown, idempotencyKey = this.#context.newCallId()) {
     expectId('idempotencyKey', idempotencyKey)
-    const update = (await this.#call('update', name, data, idempotencyKey)) as string
+    const update = await this.#call(runCommands.update({ name, data, idempotencyKey }))
     return (waitMs: number | null) => awaitAnswer(this.#context, { ...this.#address, update }, waitMs)
   }
 
@@ -221,7 +221,8 @@ export class RunHandle implements Run {
     const { at = 0, idempotencyKey, question } = options
     if (idempotencyKey !== undefined) expectId('idempotencyKey', idempotencyKey)
     if (question !== undefined) expectId('question', question)
-    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey, question)
+    const atMs = Math.max(0, Math.ceil(Number(at)))
+    await this.#call(runCommands.signal({ name, data, atMs, idempotencyKey, question }))
   }
 
   async update(name: string, data?: unknown, options: UpdateOptions = {}): Promise<unknown> {
@@ -243,7 +244,7 @@ export class RunHandle implements Run {
 
   async override(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
     expectNoExtraArguments('run.override', extra, ONE_VALUE)
-    await this.#call('override', name, data)
+    await this.#call(runCommands.override({ step: name, value: data }))
   }
 
   async retry(task?: string, options: RetryRunOptions = {}): Promise<number> {
@@ -260,14 +261,14 @@ export class RunHandle implements Run {
 
   /** Like `retry`, but never starts a failed run over. It is not part of the public `Run`. */
   async retrySteps(task?: string, force?: boolean): Promise<number> {
-    return (await this.#call('retry', task, force)) as number
+    return this.#call(runCommands.retry({ step: task, force }))
   }
 
   /** Replaces a run that has ended without a result. */
   async #maybeStartOver(force: boolean | undefined): Promise<boolean> {
     const { status, input, startedAt } = await readRun(this.#context.db, await this.#key())
     if (!isFinished(status) || status === 'completed') return false
-    await this.#call('startOver', input, startedAt, force)
+    await this.#call(runCommands.startOver({ input, startedAt, force }))
     this.#startedAt = undefined
     return true
   }
@@ -282,14 +283,14 @@ export class RunHandle implements Run {
     if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object, such as { value }')
     const { value, ...others } = options
     expectOptions(others, { force: 'true or false or undefined' })
-    if (value !== undefined) return void (await this.#call('restartFromInput', step, value))
+    if (value !== undefined) return this.#call(runCommands.restartFromInput({ step, value }))
     if (step === undefined && (await this.#maybeStartOver(options.force))) return
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {
       const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, this.#expect(run), step))
       try {
-        await this.#call('restart', plan, options.force)
+        await this.#call(runCommands.restart({ plan, force: options.force }))
         return
       } catch (error) {
         if (!isStalePlan(error) || attempt === RESTART_ATTEMPTS_MAX) throw error
@@ -299,15 +300,15 @@ export class RunHandle implements Run {
 
   async complete(task: string, result?: unknown, ...extra: unknown[]): Promise<void> {
     expectNoExtraArguments('run.complete', extra, ONE_VALUE)
-    await this.#call('complete', task, result)
+    await this.#call(runCommands.complete({ step: task, value: result }))
   }
 
   async cancel(): Promise<void> {
-    await this.#call('cancel')
+    await this.#call(runCommands.cancel({}))
   }
 
   async terminate(): Promise<void> {
-    await this.#call('terminate')
+    await this.#call(runCommands.terminate({}))
   }
 
   async delete(): Promise<boolean> {
@@ -352,8 +353,8 @@ export class RunHandle implements Run {
     return handle
   }
 
-  #call(command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { category: 'workflow', ...this.#address, key: this.#callKey }, command, args)
+  #call<Reply>(command: CommandCall<Reply>): Promise<Reply> {
+    return callBuiltIn(this.#context, { category: 'workflow', ...this.#address, key: this.#callKey }, command)
   }
 
   async #key(): Promise<EntityKey> {

@@ -1,6 +1,7 @@
 import type { Logger } from '../../../common/base/ports.js'
 import { expectName } from '../../model/entity/definition.js'
-import { acceptsGeneration, SCHEDULER } from '../../model/schedule/scheduler.js'
+import type { Command } from '../../model/entity/typed-commands.js'
+import { acceptsGeneration, SCHEDULER, schedulerCommands } from '../../model/schedule/scheduler.js'
 import { requireSchedule } from '../../model/schedule/state.js'
 import type { Schedule, ScheduleHandle } from '../../model/schedule/types.js'
 import { readSchedulerState } from '../storage/inspect/schedules.js'
@@ -15,17 +16,17 @@ export function scheduleHandle(context: AppContext, schedule: Schedule | string)
   const name = typeof schedule === 'string' ? schedule : schedule?.name
   expectName('the name of the schedule', name)
   const status = async () => requireSchedule(await readSchedulerState(db, directory.app), name)
-  const command = (commandName: string) => async () => {
+  const call = async <Reply>(command: Command<{ name: string }, Reply>) => {
     // An app without schedules has no scheduler entity to call. Reading the status throws NOT_FOUND instead.
     if (!directory.entityTypes.has(SCHEDULER.type)) await status()
-    return (await callBuiltIn(context, SCHEDULER, commandName, [name])) as never
+    return callBuiltIn(context, SCHEDULER, command({ name }))
   }
   return {
     status,
-    pause: command('pause'),
-    resume: command('resume'),
-    trigger: command('trigger'),
-    delete: command('delete'),
+    pause: () => call(schedulerCommands.pause),
+    resume: () => call(schedulerCommands.resume),
+    trigger: () => call(schedulerCommands.trigger),
+    delete: () => call(schedulerCommands.delete),
   }
 }
 
@@ -38,9 +39,10 @@ export async function registerSchedules(
 ): Promise<void> {
   const { app } = context.directory
   if (generation === 0 && schedules.length === 0) return
-  if (acceptsGeneration(await readSchedulerState(context.db, app), generation))
-    await callBuiltIn({ ...context, timeoutMs: REGISTER_TIMEOUT_MS }, SCHEDULER, 'register', [generation, schedules])
-  else if (generation === 0)
+  if (acceptsGeneration(await readSchedulerState(context.db, app), generation)) {
+    const call = schedulerCommands.register({ generation, definitions: schedules })
+    await callBuiltIn({ ...context, timeoutMs: REGISTER_TIMEOUT_MS }, SCHEDULER, call)
+  } else if (generation === 0)
     logger.log(
       'warn',
       `this host's schedules are ignored, because ${app} is deployed; change them with holdfast deploy`,

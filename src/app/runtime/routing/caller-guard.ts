@@ -9,6 +9,7 @@ import { messageOf, type Outcome } from '../../model/entity/outcome.js'
 import { hash } from '../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../model/entity/values.js'
 import { OPERATOR_COMMANDS } from '../../model/schedule/scheduler.js'
+import { runCommands } from '../../model/workflow/commands/protocol.js'
 import {
   failureOf,
   type HostReply,
@@ -177,7 +178,9 @@ function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
  * Strips the graph from a start call, so the host builds it. A user's own graph could run any task with any arguments.
  */
 function withoutGraph(call: Call): Call {
-  return call.name === 'start' ? { ...call, args: encode(decodeArguments(call.args).slice(0, 2)) } : call
+  if (call.name !== 'start') return call
+  const { graph: _graph, ...others } = runCommands.start.parse(decodeArguments(call.args))
+  return { ...call, args: encode(runCommands.start(others).args) }
 }
 
 function codeOf(outcome: Outcome): string {

@@ -46,6 +46,7 @@ import {
 } from '../state/status.js'
 import { compensationChangedBy } from '../steps/compensation.js'
 import { descendantCauseOf, retryableItems, stuckChildren } from '../steps/stuck.js'
+import type { RunFields } from './protocol.js'
 
 /** A graph that has been validated, with the fields of `RunState` that depend on how it was started. */
 export interface BuiltGraph {
@@ -130,7 +131,7 @@ export function start(
 }
 
 /** Returns the link to the entity that has sent `startChild`. */
-export function parentLink({ caller }: RunContext, depth: number, tag: unknown): ParentLink {
+export function parentLink({ caller }: RunContext, { depth, tag }: Pick<ParentLink, 'depth' | 'tag'>): ParentLink {
   if (caller === INTERNAL_CALLER) throw rejection('RESERVED_ID', 'a child run can be started only by its parent')
   if (depth > DEPTH_MAX)
     throw rejection(
@@ -147,7 +148,7 @@ function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boo
 }
 
 export const commands = {
-  signal(ctx: RunContext, name: string, data: { value: unknown; isEmpty: boolean }, atMs?: number): void {
+  signal(ctx: RunContext, { name, atMs }: RunFields<'signal'>, data: { value: unknown; isEmpty: boolean }): void {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     // Through `w.optional`, a task would not be able to tell an empty signal from the timeout.
@@ -169,7 +170,7 @@ export const commands = {
     ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
 
-  override(ctx: RunContext, name: string, value: unknown): void {
+  override(ctx: RunContext, { step: name, value }: RunFields<'override'>): void {
     expectGraph(ctx, 'overridden')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
@@ -211,7 +212,7 @@ export const commands = {
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  restartFromInput(ctx: RunContext, name: string, value: unknown): void {
+  restartFromInput(ctx: RunContext, { step: name, value }: RunFields<'restartFromInput'>): void {
     expectGraph(ctx, 'restarted with a value')
     const { run, node, baseEvent } = findNode(ctx, name, ['restartInput'])
     // The parent of a completed child has already used its result.
@@ -230,7 +231,7 @@ export const commands = {
   },
 
   /** Retries the named step, or all failed steps. Returns how many were retried, counting each stuck child as one. */
-  retry(ctx: RunContext, name?: string, force?: boolean): number {
+  retry(ctx: RunContext, { step: name, force }: RunFields<'retry'>): number {
     const run = requireRun(ctx)
     if (name === undefined) {
       // The SDK then starts the run over.
@@ -261,7 +262,7 @@ export const commands = {
     return 1
   },
 
-  complete(ctx: RunContext, name: string, value: unknown): void {
+  complete(ctx: RunContext, { step: name, value }: RunFields<'complete'>): void {
     const { run, node, baseEvent } = findAction(ctx, name)
     expectNoStuckDescendant(ctx, run, node)
     if (isFunctionNode(run, node))
@@ -283,7 +284,7 @@ export const commands = {
     ctx.emit('completed', { ...baseEvent, ...result })
   },
 
-  cancel(ctx: RunContext, tag?: ChildTag): void {
+  cancel(ctx: RunContext, { tag }: RunFields<'cancel'>): void {
     const run = requireRun(ctx)
     if (isForAnotherChild(run, tag)) return
     if (run.status === 'cancelled') return
@@ -293,7 +294,7 @@ export const commands = {
     ctx.emit('cancelRequested', { at: ctx.nowMs })
   },
 
-  terminate(ctx: RunContext, tag?: ChildTag): void {
+  terminate(ctx: RunContext, { tag }: RunFields<'terminate'>): void {
     const run = requireRun(ctx)
     if (isForAnotherChild(run, tag)) return
     if (run.status === 'terminated') return
@@ -361,7 +362,7 @@ function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValu
   return { value, bytes }
 }
 
-function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec']['type'][]) {
+function findNode(ctx: RunContext, name: string | undefined, types: readonly NodeState['spec']['type'][]) {
   const run = requireRun(ctx)
   const candidates = nodesOf(run).filter(({ spec }) => types.includes(spec.type))
   const node = candidates.find((each) => each.name === name)

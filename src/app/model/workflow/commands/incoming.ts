@@ -14,13 +14,14 @@ import { describeFailure, fromStepError } from '../errors/failure.js'
 import { VERSION_CHANGED } from '../graphs/versions.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from '../rows/large-values.js'
-import type { ChildOutcome, ChildTag, LateResultNotice, StuckReport } from '../state/child-protocol.js'
+import { type ChildTag, childCommands } from '../state/child-protocol.js'
 import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from '../state/node.js'
 import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from '../state/run.js'
 import { sizeLimitError, sizeOf } from '../state/sizes.js'
 import { childrenOf, isActionNode, isRefused } from '../state/status.js'
 import { type ChildResult, childIdPrefixOf, generatedChildId, largeBytesOf } from '../steps/children.js'
 import { retrySafeSteps } from './commands.js'
+import type { RunFields } from './protocol.js'
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
@@ -38,7 +39,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
   // All other messages are idempotent, and a rejection means that their receiver has ended.
   if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
-  const event = openChildEvent(ctx, startTagOf(message), `${message.type}/${message.to}`)
+  const event = openChildEvent(ctx, childCommands.startChild.parse(message.args).tag, `${message.type}/${message.to}`)
   if (event === null) return
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
@@ -48,7 +49,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
 }
 
 /** The command with which a child reports its outcome. */
-export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag): void {
+export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEnded'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
@@ -79,13 +80,13 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag
 }
 
 /** The command with which a child reports that it has begun to write output. */
-export function childWrote(ctx: RunContext, tag: ChildTag, startedAt?: number): void {
+export function childWrote(ctx: RunContext, { tag, startedAt }: RunFields<'childWrote'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event !== null) linkChildOutput(ctx, event, startedAt)
 }
 
 /** The command with which a child reports whether it is stuck. */
-export function childStuck(ctx: RunContext, report: StuckReport | null, tag: ChildTag): void {
+export function childStuck(ctx: RunContext, { report, tag }: RunFields<'childStuck'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const { stuck } = asKind('children', requireRun(ctx).nodes[event.node]).children
@@ -102,7 +103,7 @@ export function retryForParent(ctx: RunContext): void {
 }
 
 /** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
-export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, tag: ChildTag): void {
+export function childSucceededLate(ctx: RunContext, { notice, tag }: RunFields<'childSucceededLate'>): void {
   const event = anyChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
@@ -167,7 +168,8 @@ function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
 }
 
 /** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
-function openChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+function openChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
+  if (tag === null) return null
   const { index, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
@@ -183,7 +185,8 @@ function openChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
  * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
  * function's run, the event belongs to the function's own node.
  */
-function anyChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+function anyChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
+  if (tag === null) return null
   const { index, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
@@ -201,10 +204,6 @@ function identifyChild(tag: ChildTag, sender: string): { index: number; name: st
   const child = sender.slice(idStart)
   if (typeof tag === 'number') return { index: tag, name: sender, child }
   return { index: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
-}
-
-function startTagOf({ args: [_input, _fairnessKey, _depth, tag] }: PendingMessage): ChildTag {
-  return tag as ChildTag
 }
 
 function itemOf(childName: string): number {

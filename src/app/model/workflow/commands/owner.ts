@@ -3,9 +3,10 @@ import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
 import type { ExpectedRun } from '../../entity/visitor.js'
 import { type RunContext, rejection, runReplaced } from '../reducers/context.js'
 import type { RunState } from '../state/run.js'
+import type { RunViews } from './protocol.js'
 
 /** The view that HTTP services read before they authorize a client. It is undefined if the run does not exist. */
-export function ownerOf({ run }: RunContext['state']): string | null | undefined {
+export function ownerOf({ run }: RunContext['state']): RunViews['owner'] {
   return run === undefined ? undefined : (run.owner ?? null)
 }
 

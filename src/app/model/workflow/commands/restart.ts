@@ -17,6 +17,7 @@ import {
 import { hasCompensation, isActionNode, isInDoubt, isRunningInline, isRunningTask } from '../state/status.js'
 import { outcomeOf } from '../steps/compensation.js'
 import { functionSteps } from '../steps/function-steps.js'
+import type { RunFields } from './protocol.js'
 import { needsForce, type RestartPlan } from './restart-plan.js'
 
 /** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
@@ -24,7 +25,7 @@ const RESTARTS_MAX = 10
 const NAMES_SHOWN = 5
 const HAS_MOVED_ON = 'has moved on since its journal was read'
 
-export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): void {
+export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>): void {
   const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
   if (force !== true && run.function.job !== undefined) throw isRunning(`the function of ${ctx.id}`)

@@ -5,13 +5,13 @@ import type { IdReuse, Labels, RunOptions, StartSignal } from '../api/types.js'
 import type { Graph } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
 import { type RunContext, rejection, requireRun } from '../reducers/context.js'
-import type { ChildOptions } from '../state/child-protocol.js'
 import type { RunEntityState } from '../state/run.js'
 import { type BuiltGraph, parentLink, start } from './commands.js'
 import { hasReceived } from './function-signals.js'
 import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
 import { expectOwnerNamed, ownerForStart } from './owner.js'
+import type { RunFields } from './protocol.js'
 
 /** The parts of a start that need the workflow's code. */
 interface StartDeps {
@@ -31,8 +31,7 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
   }
 
   return {
-    /** If the SDK reuses ids, it gets the run's start time, by which it can tell the run from its successors. */
-    start(ctx: RunContext, given: unknown, options?: string | RunOptions, graph?: Graph): number | undefined {
+    start(ctx: RunContext, { input, options, graph }: RunFields<'start'>): number | undefined {
       const {
         signal,
         reuseId,
@@ -46,31 +45,30 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
       expectOwnerNamed(ctx, { owner, requested: requestedOwner })
       if (signal === undefined || ctx.state.run === undefined)
-        startRoot(ctx, given, { fairnessKey, priority, owner, labels }, graph)
+        startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },
 
-    startChild(
-      ctx: RunContext,
-      given: unknown,
-      key: string,
-      depth: number,
-      tag: unknown,
-      options: ChildOptions = {},
-    ): void {
+    startChild(ctx: RunContext, fields: RunFields<'startChild'>): void {
+      const { fairnessKey, options = {} } = fields
       const { pins = {}, reuseId, ...inherited } = options
-      const link = parentLink(ctx, depth, tag)
+      const link = parentLink(ctx, fields)
       const owner = ownerForStart(ctx, inherited.owner)
       const policy = ctx.state.run && policyForChild(ctx.state.run, link, reuseId)
       const labels = maybeReplaceKeepingLabels(ctx, policy, inherited.labels)
       expectOwnerNamed(ctx, { owner, requested: inherited.owner })
-      const { input, built } = largeStarts.resolve(ctx, given, 'child')
-      start(ctx, input, key, () => ({ ...inherited, owner, labels, ...(built ?? buildChild(input, pins)) }), link)
+      const { input, built } = largeStarts.resolve(ctx, fields.input, 'child')
+      start(
+        ctx,
+        input,
+        fairnessKey,
+        () => ({ ...inherited, owner, labels, ...(built ?? buildChild(input, pins)) }),
+        link,
+      )
     },
 
-    /** The caller passes the run's input, so that the host can load a large one beforehand, as for any start. */
-    startOver(ctx: RunContext, _input: unknown, startedAt: number, force?: boolean): void {
+    startOver(ctx: RunContext, { startedAt, force }: RunFields<'startOver'>): void {
       const earlier = replaceForRestart(ctx, startedAt, force === true)
       startRoot(ctx, earlier.input, earlier)
     },

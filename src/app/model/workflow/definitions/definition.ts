@@ -19,6 +19,7 @@ import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
 import type { PendingMessage } from '../../entity/rows.js'
 import { RUN_FORMAT } from '../../entity/run-format.js'
 import { validate } from '../../entity/schema.js'
+import { type CommandHandlers, toEntityCommands } from '../../entity/typed-commands.js'
 import { decode } from '../../entity/values.js'
 import { limitSpecsOf } from '../../limit/limit.js'
 import type { LimitSpec } from '../../limit/protocol.js'
@@ -39,6 +40,7 @@ import {
 } from '../commands/incoming.js'
 import { LargeStarts } from '../commands/large-start.js'
 import { ownerOf } from '../commands/owner.js'
+import { type RunFields, type RunViews, runCommands } from '../commands/protocol.js'
 import { restart } from '../commands/restart.js'
 import { startCommands } from '../commands/start-commands.js'
 import { fireDueTimers, withEffects } from '../effects/effects.js'
@@ -223,7 +225,7 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
     },
     {
       commands: handlers,
-      views: { owner: ownerOf },
+      views: { owner: ownerOf } satisfies Record<keyof RunViews, unknown>,
       timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
     },
   )
@@ -264,31 +266,25 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const parseSignal = (ctx: RunContext, signal: string, data: unknown) =>
     parseData(`the signal ${signal}`, signalSchemaOf(ctx, signal), data)
   const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
-  function sendSignal(
-    ctx: RunContext,
-    signal: string,
-    data: unknown,
-    atMs?: number,
-    idempotencyKey?: string,
-    question?: string,
-  ) {
+  function sendSignal(ctx: RunContext, fields: RunFields<'signal'>): void {
+    const { name: signal, data, atMs, idempotencyKey, question } = fields
     const value = parseSignal(ctx, signal, data)
     expectNoReference(value)
     if (question !== undefined && requireRun(ctx).function === undefined)
       throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
     // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
     const isEmpty = value === undefined || (value === null && signalSchemaOf(ctx, signal) === undefined)
-    if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, { value, isEmpty }, atMs)
+    if (ctx.state.run?.function === undefined) return commands.signal(ctx, fields, { value, isEmpty })
     expectDeclared(name, schemasOf(ctx), 'signals', signal)
     queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question })
   }
-  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
+  const handlers: CommandHandlers<typeof runCommands, RunContext> = {
     ...commands,
     ...startCommands({
       largeStarts,
       buildRoot,
       buildChild,
-      sendSignal: (ctx, signal) => sendSignal(ctx, signal.name, signal.data, undefined, signal.idempotencyKey),
+      sendSignal: (ctx, { name, data, idempotencyKey }) => sendSignal(ctx, { name, data, idempotencyKey }),
     }),
     permitGranted,
     childEnded,
@@ -298,19 +294,16 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     retryForParent,
     restart,
     signal: sendSignal,
-    update(ctx, update: string, data: unknown, idempotencyKey: string) {
+    update(ctx, { name: update, data, idempotencyKey }) {
       expectDeclared(name, schemasOf(ctx), 'updates', update)
       const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
       const value = parseData(`the update ${update}`, schema, data)
       expectNoReference(value)
       return queueUpdate(ctx, { name: update, data, value, idempotencyKey })
     },
-    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
+    override: (ctx, { step, value }) => commands.override(ctx, { step, value: parseSignal(ctx, step, value) }),
   }
-  const withTimer = Object.entries(all).map(([command, handler]) => {
-    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
-  })
-  return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
+  return { handlers: toEntityCommands(runCommands, handlers, withEffects), largeStarts }
 }
 
 function parseData(what: string, schema: Schema | undefined, data: unknown): unknown {

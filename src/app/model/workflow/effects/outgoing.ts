@@ -17,9 +17,10 @@ import { childCauseOf } from '../state/causes.js'
 import {
   type ChildOptions,
   type ChildOutcome,
+  childCommands,
   type LateResultNotice,
   type ParentLink,
-  startChildMessage,
+  parentCommands,
 } from '../state/child-protocol.js'
 import type { ActionNode, ChildrenNode } from '../state/node.js'
 import { hasOrders } from '../state/node-groups.js'
@@ -51,7 +52,7 @@ export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
 
 export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
   const sender = HandlerContext.senderOf(ctx)
-  sender.send({ type, to: id, name: 'childEnded', args: [childOutcomeOf(sender.name, run), tag] })
+  sender.send({ type, to: id, ...parentCommands.childEnded({ outcome: childOutcomeOf(sender.name, run), tag }) })
 }
 
 /** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
@@ -74,7 +75,7 @@ export function reportStuck(ctx: RunContext, run: RunState): void {
   const { type, id, tag } = run.parent
   const sender = HandlerContext.senderOf(ctx)
   const report = stuckReportOf(sender.name, run)
-  sender.send({ type, to: id, name: 'childStuck', args: [report, tag] })
+  sender.send({ type, to: id, ...parentCommands.childStuck({ report, tag }) })
   ctx.emit('stuckReported', { report })
 }
 
@@ -83,8 +84,8 @@ export function reportLateResult(ctx: RunContext, run: RunState, step: number, n
   if (run.parent === undefined) return
   const { type, id, tag } = run.parent
   const isHandled = notice.isHandled || handlesLateResult(run, step)
-  const args = [{ ...notice, isHandled }, tag]
-  HandlerContext.senderOf(ctx).send({ type, to: id, name: 'childSucceededLate', args })
+  const call = parentCommands.childSucceededLate({ notice: { ...notice, isHandled }, tag })
+  HandlerContext.senderOf(ctx).send({ type, to: id, ...call })
 }
 
 /** The fields of an event for a failure that is known to have had no effect. */
@@ -167,16 +168,9 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
       parentScope: scopeOf(sender.name, run),
     }
-    const start = {
-      workflow: node.spec.target,
-      id,
-      input,
-      fairnessKey: run.fairnessKey,
-      depth,
-      tag: childTag(run, node, [item, node.jobNumber]),
-      ...options,
-    }
-    sender.send({ node: node.number, ...startChildMessage(start) })
+    const tag = childTag(run, node, [item, node.jobNumber])
+    const start = childCommands.startChild({ input, fairnessKey: run.fairnessKey, depth, tag, options })
+    sender.send({ node: node.number, type: node.spec.target, to: id, ...start })
   }
   return true
 }
@@ -201,16 +195,15 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   const { spec, children } = node
   const { toStop, toRetry = [] } = children
   const isRetry = toRetry.length > 0
-  const stopName = run.status === 'terminated' ? 'terminate' : 'cancel'
-  const name = isRetry ? 'retryForParent' : stopName
+  const stopOrder = run.status === 'terminated' ? childCommands.terminate : childCommands.cancel
+  const order = isRetry ? childCommands.retryForParent : stopOrder
   let count = 0
   for (const child of isRetry ? toRetry : toStop) {
     if (!room.fits(0, spec.target)) break
     sender.send({
       type: spec.target,
       to: childId(run, node.number, child),
-      name,
-      args: spec.childId === undefined ? [] : [childTag(run, node, child)],
+      ...order(spec.childId === undefined ? {} : { tag: childTag(run, node, child) }),
       node: node.number,
     })
     count++

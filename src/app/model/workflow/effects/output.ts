@@ -9,6 +9,7 @@ import { HandlerContext } from '../../entity/context.js'
 import type { RunContext } from '../reducers/context.js'
 import { outputNameOf, resetOf } from '../reducers/output-events.js'
 import { isReusableId } from '../state/causes.js'
+import { parentCommands } from '../state/child-protocol.js'
 import type { OutputWriter, WorkerNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import { nodeAt, type RunState, workerNodeAt } from '../state/run.js'
@@ -70,6 +71,6 @@ function maybeTellParent(ctx: RunContext, { hasOutput, parent, startedAt }: RunS
   // A schedule gives its runs no tag, and has no stream.
   if (hasOutput === true || parent === undefined || parent.tag === null) return
   // A chosen id can belong to several runs in turn.
-  const args = isReusableId(ctx.id) ? [parent.tag, startedAt] : [parent.tag]
-  HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, name: 'childWrote', args })
+  const call = parentCommands.childWrote({ tag: parent.tag, ...(isReusableId(ctx.id) && { startedAt }) })
+  HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, ...call })
 }

@@ -8,8 +8,16 @@
 import { HandlerContext } from '../../entity/context.js'
 import type { Outcome } from '../../entity/outcome.js'
 import type { PendingMessage } from '../../entity/rows.js'
+import type { CommandCall, FieldsOf } from '../../entity/typed-commands.js'
 import { PRIORITY_DEFAULT } from '../../limit/priority.js'
-import { type AcquireReply, type Grant, LIMITER, type PermitRequest, type Release } from '../../limit/protocol.js'
+import {
+  type AcquireReply,
+  type holderCommands,
+  LIMITER,
+  limiterCommands,
+  type PermitRequest,
+  type Release,
+} from '../../limit/protocol.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { indexOf } from '../state/node-index.js'
 import { permitIndexOf } from '../state/permit-index.js'
@@ -53,7 +61,7 @@ export function recordStart(ctx: RunContext, run: RunState, node: number | undef
   for (const permit of unreportedStarts(run, node)) {
     ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
     // A permit that is only for a rate is now obsolete, and its release reports the start.
-    if (permit.grant?.hasConcurrency) send(ctx, permit.limit, 'start', [tagOf(run, permit)])
+    if (permit.grant?.hasConcurrency) send(ctx, permit.limit, limiterCommands.start({ tag: tagOf(run, permit) }))
   }
 }
 
@@ -63,7 +71,7 @@ export function unreportedStarts(run: RunState, node: number | undefined): Permi
 }
 
 /** The command with which a limiter grants a permit. Returns whether the run still wants it. */
-export function permitGranted(ctx: RunContext, tag: string, grant: Grant): boolean {
+export function permitGranted(ctx: RunContext, { tag, grant }: FieldsOf<typeof holderCommands.permitGranted>): boolean {
   const permit = findPermit(ctx, tag)
   if (permit === undefined || ctx.caller !== `${LIMITER.type}/${permit.limit}`) return false
   if (permit.grant === undefined) ctx.emit('permitGranted', { at: ctx.nowMs, serial: permit.serial, grant })
@@ -72,17 +80,17 @@ export function permitGranted(ctx: RunContext, tag: string, grant: Grant): boole
 
 /** Handles a limiter's response to one of the run's messages. */
 export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMessage, outcome: Outcome): void {
-  const tag = args[0] as string
+  const { tag } = limiterCommands[name as keyof typeof limiterCommands].parse(args)
   const permit = findPermit(ctx, tag)
   if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') {
-    if (name === 'release' || permit !== undefined) send(ctx, to, name, args)
+    if (name === 'release' || permit !== undefined) send(ctx, to, { name, args })
     return
   }
   if (name !== 'acquire' || permit?.grant !== undefined) return
   const reply = ('reply' in outcome ? outcome.reply : undefined) as AcquireReply | undefined
   if (permit === undefined) {
     // The release was sent before the position was known, and so cannot have removed a waiter from its row.
-    if (reply !== undefined && 'position' in reply) send(ctx, to, 'release', [tag, reply satisfies Release])
+    if (reply !== undefined && 'position' in reply) send(ctx, to, limiterCommands.release({ tag, details: reply }))
     return
   }
   const event = { at: ctx.nowMs, serial: permit.serial }
@@ -127,13 +135,13 @@ function request(ctx: RunContext, run: RunState, node: number | undefined, { id,
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
   const declaredAt = (node === undefined ? undefined : nodeAt(run, node).asked?.at) ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
-  send(ctx, id, 'acquire', [tagOf(run, run.permits!.at(-1)!), details])
+  send(ctx, id, limiterCommands.acquire({ tag: tagOf(run, run.permits!.at(-1)!), request: details }))
 }
 
 function release(ctx: RunContext, run: RunState, permit: Permit): void {
   const { limit, serial, mayHaveStarted, grant, position } = permit
   const details: Release = { ...(mayHaveStarted && { mayHaveStarted }), ...(!grant && position && { position }) }
-  send(ctx, limit, 'release', [tagOf(run, permit), details])
+  send(ctx, limit, limiterCommands.release({ tag: tagOf(run, permit), details }))
   ctx.emit('permitReleased', { at: ctx.nowMs, serial })
 }
 
@@ -163,6 +171,6 @@ function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   return permit !== undefined && tagOf(run, permit) === tag ? permit : undefined
 }
 
-function send(ctx: RunContext, limiter: string, name: string, args: readonly unknown[]): void {
+function send(ctx: RunContext, limiter: string, { name, args }: CommandCall): void {
   HandlerContext.senderOf(ctx).send({ type: LIMITER.type, to: limiter, name, args })
 }

@@ -2,13 +2,13 @@
  * The messages between a child run and its parent, which can be any entity (decision 0063).
  *
  * The parent sends `startChild`, and possibly `cancel` or `terminate`. The commit that finishes the child sends the
- * command `childEnded(outcome, tag)` to the parent. That message is repeated if its outcome is unknown, so the parent
+ * command `childEnded` to the parent. That message is repeated if its outcome is unknown, so the parent
  * must ignore it unless `ctx.caller` names a child that it is waiting for.
  *
- * If a task succeeds too late in a child or below it, the child sends `childSucceededLate(notice, tag)`, whether or not
+ * If a task succeeds too late in a child or below it, the child sends `childSucceededLate`, whether or not
  * it has ended.
  *
- * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck(report, tag)`
+ * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck`
  * with a `StuckReport` or null. Messages arrive in order, and one whose outcome is unknown is replaced by a new report,
  * so the last to arrive is true. The parent may send `retryForParent`, which the child always answers with a report.
  *
@@ -16,7 +16,7 @@
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
 
-import type { Message } from '../../entity/types.js'
+import { command, defineCommands } from '../../entity/typed-commands.js'
 import type { Priority } from '../../limit/types.js'
 import type { IdReuse, Labels, StepError, StuckCause } from '../api/types.js'
 import type { VersionPins } from '../graphs/versions.js'
@@ -28,8 +28,8 @@ export interface ParentLink {
   readonly id: string
   /** The number of the child's ancestors. */
   readonly depth: number
-  /** Any small value, which is returned with the outcome. */
-  readonly tag: unknown
+  /** Returned with every message to the parent. It is null if the parent is the scheduler. */
+  readonly tag: ChildTag | null
 }
 
 export type ChildOutcome =
@@ -100,14 +100,32 @@ export interface ChildOptions {
   readonly parentScope?: ValueKey | undefined
 }
 
-export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {
-  readonly workflow: string
-  /** Starts with `CHILD_ID_PREFIX`, unless the workflow's code has chosen it. */
-  readonly id: string
+export interface StartChild extends Pick<ParentLink, 'depth' | 'tag'> {
   readonly input: unknown
   readonly fairnessKey: string
+  readonly options?: ChildOptions
 }
 
-export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag, ...options }: ChildStart): Message {
-  return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag, options] }
+export interface ToChild {
+  /** Given if the workflow's code has chosen the child's id, which may therefore belong to another run. */
+  readonly tag?: ChildTag
 }
+
+/** What a parent sends to its child. */
+export const childCommands = defineCommands({
+  startChild: command<StartChild>({ input: 0, fairnessKey: 1, depth: 2, tag: 3, options: 4 }),
+  cancel: command<ToChild>({ tag: 0 }),
+  terminate: command<ToChild>({ tag: 0 }),
+  retryForParent: command<ToChild>({ tag: 0 }),
+})
+
+type ToParent<Fields> = Readonly<Fields> & Pick<ParentLink, 'tag'>
+
+/** What a child sends to its parent. */
+export const parentCommands = defineCommands({
+  childEnded: command<ToParent<{ outcome: ChildOutcome }>>({ outcome: 0, tag: 1 }),
+  childStuck: command<ToParent<{ report: StuckReport | null }>>({ report: 0, tag: 1 }),
+  childSucceededLate: command<ToParent<{ notice: LateResultNotice }>>({ notice: 0, tag: 1 }),
+  /** The child has begun to write output. `startedAt` tells it from other runs with its id, if that id was chosen. */
+  childWrote: command<ToParent<{ startedAt?: number }>>({ tag: 0, startedAt: 1 }),
+})

@@ -7,6 +7,7 @@ import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
 import type { RunOptions } from '../../../model/workflow/api/types.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
+import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { unreportedStarts } from '../../../model/workflow/effects/permits.js'
 import type { FunctionReport } from '../../../model/workflow/jobs/function-protocol.js'
@@ -550,10 +551,15 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 }
 
-/** Extracts the fairness key from a `start` call. Malformed arguments are left for the command to reject. */
-function fairnessKeyOf({ args }: Call): string {
+/** Extracts the fairness key from `start` or `startChild`. Malformed arguments are left for the command to reject. */
+function fairnessKeyOf({ name, args }: Call): string {
   try {
-    return String(runOptionsOf(decodeArguments(args)[1] as string).fairnessKey ?? '')
+    const values = decodeArguments(args)
+    const { fairnessKey } =
+      name === 'startChild'
+        ? runCommands.startChild.parse(values)
+        : runOptionsOf(runCommands.start.parse(values).options)
+    return String(fairnessKey ?? '')
   } catch {
     return ''
   }

@@ -7,6 +7,7 @@ import { entityName } from '../../../model/entity/rows.js'
 import { decode, decodeArguments } from '../../../model/entity/values.js'
 import type { BuiltGraph } from '../../../model/workflow/commands/commands.js'
 import type { PreparedStart } from '../../../model/workflow/commands/large-start.js'
+import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { isEdge, type NodeInput } from '../../../model/workflow/graphs/graph.js'
 import {
@@ -22,7 +23,6 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
-import type { ChildOptions } from '../../../model/workflow/state/child-protocol.js'
 import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
@@ -40,13 +40,19 @@ export function isLargeStart(call: Call): boolean {
   // The tag follows the headers of the argument list, of the reference, and of its only key.
   if (REFERENCE_TAG.compare(args, Math.min(3, args.length), Math.min(3 + REFERENCE_TAG.length, args.length)) !== 0)
     return false
-  return isLargeValue(decodeArguments(args)[0])
+  return isLargeValue(inputOf(decodeArguments(args)))
+}
+
+/** All three commands that start a run have the input in the same position. */
+function inputOf(args: readonly unknown[]): unknown {
+  return runCommands.start.parse(args).input
 }
 
 /** @throws HoldfastError if the store has failed, and the call should be retried. */
 export async function prepareStart(values: RunValues, activation: Activation, call: Call): Promise<PreparedStart> {
-  const [reference, , , , options] = decodeArguments(call.args) as [LargeValue, ...unknown[]]
-  const child = call.name === 'startChild' ? (Object(options) as ChildOptions) : undefined
+  const args = decodeArguments(call.args)
+  const reference = inputOf(args) as LargeValue
+  const child = call.name === 'startChild' ? (runCommands.startChild.parse(args).options ?? {}) : undefined
   const { key, shard } = activation
   const build = (input: unknown) => {
     const invocation = { handler: `the command ${call.name}`, input: call.args }
