@@ -1,3 +1,5 @@
+/** The public types of the builder `w`, with which the function of a graph declares its steps. */
+
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { Task } from './task-types.js'

@@ -1,3 +1,5 @@
+/** The public types of a workflow function: its options, and the `ctx` through which it asks for steps. */
+
 import type { Transaction } from '../../../../client/transactions/types.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'

@@ -1,4 +1,8 @@
-/** The labels of runs (decision 0138). */
+/**
+ * Validates, formats and parses labels: the names and values, fixed at its start, by which a run can be found (decision
+ * 0138).
+ */
+
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { encode } from '../../entity/values.js'
 import type { Labels } from './types.js'

@@ -1,3 +1,5 @@
+/** The public types with which callers start runs, list them, and work with a single one. */
+
 import type { Duration } from '../../../../common/base/duration.js'
 import type {
   AnyPublished,

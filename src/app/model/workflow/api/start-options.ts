@@ -1,3 +1,5 @@
+/** Validates the options with which a run is started, both in the caller and in the run's command. */
+
 import { expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
 import { expectLabels } from './labels.js'

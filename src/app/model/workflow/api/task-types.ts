@@ -1,3 +1,5 @@
+/** The public types of a task: its options, and the context that its handler gets. */
+
 import type { Holdfast } from '../../../../client/types.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'

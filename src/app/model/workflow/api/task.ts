@@ -1,3 +1,8 @@
+/**
+ * Defines tasks, the functions that workers run for the steps of a workflow, and the errors with which a task controls
+ * its retries.
+ */
+
 import {
   expectArgument,
   expectNoExtraArguments,

@@ -1,3 +1,8 @@
+/**
+ * The public types that graphs and workflow functions share: their options, and what users read of a run, such as its
+ * status, graph, history and journal.
+ */
+
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Accepting, Schema } from '../../../../common/base/schema.js'
 import type { Entity } from '../../entity/types.js'

@@ -1,6 +1,6 @@
 /**
  * The commands of a workflow run: start, signal, and the repair operations. Each validates its request against the
- * run's state and then emits events for the reducers in reducers.ts.
+ * run's state and then emits events for the reducers.
  *
  * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
  */
@@ -11,8 +11,7 @@ import { expectId, INTERNAL_CALLER } from '../../entity/definition.js'
 import { isEqualValue } from '../../entity/equality.js'
 import { expectPriority } from '../../limit/priority.js'
 import { expectLabels } from '../api/labels.js'
-import type { Edge, Graph } from '../graphs/graph.js'
-import { CHILD_ID_PREFIX } from '../graphs/graph.js'
+import { CHILD_ID_PREFIX, type Graph, isEdge } from '../graphs/graph.js'
 import { expectActive, expectOpen, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { resetOf } from '../reducers/output-events.js'
 import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
@@ -37,6 +36,7 @@ import {
   childrenOf,
   hasCompensation,
   hasFailed,
+  holdsValue,
   isInDoubt,
   isOverdue,
   isRefused,
@@ -142,7 +142,10 @@ export function parentLink({ caller }: RunContext, { depth, tag }: Pick<ParentLi
   return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
 }
 
-/** A parent may stop its child before it learns that the chosen id belongs to another run, which must go on. */
+/**
+ * Whether a parent's order is meant for another run with this id. A parent may cancel its child before it learns that
+ * the start was rejected, because the chosen id belongs to this run, which must go on.
+ */
 function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boolean {
   return typeof tag === 'object' && tag?.generatedId !== undefined && !isEqualValue(parent?.tag, tag)
 }
@@ -153,15 +156,16 @@ export const commands = {
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     // Through `w.optional`, a task would not be able to tell an empty signal from the timeout.
     const value = data.isEmpty && node.spec.ms !== undefined ? true : data.value
-    if (node.bytes > 0 && node.status !== 'skipped' && isEqualValue(node.value, value)) return
+    if (holdsValue(node) && node.status !== 'skipped' && isEqualValue(node.value, value)) return
     expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
-    if (node.bytes > 0)
+    if (holdsValue(node))
       throw rejection(
         'ALREADY_SIGNALED',
         `signal ${name} was already sent with a different value; use override to change it`,
       )
     const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
-    if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
+    const timeoutAt = node.dueAt ?? TIME_MS_MAX
+    if (node.status === 'skipped' || (dueAt !== null && dueAt > timeoutAt)) {
       throw rejection(
         'EXPIRED',
         `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
@@ -174,7 +178,7 @@ export const commands = {
     expectGraph(ctx, 'overridden')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
-    if (node.bytes === 0)
+    if (!holdsValue(node))
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status} and has no value to override; override one of its inputs, or use signal or complete`,
@@ -193,12 +197,7 @@ export const commands = {
         `overriding ${name} would have no effect: no pending or failed task depends on it`,
       )
     }
-    const map = dependents.find(
-      (each) =>
-        each.spec.type === 'map' &&
-        childrenOf(each)?.next &&
-        (each.spec.inputs[0] as Edge | undefined)?.node === node.number,
-    )
+    const map = dependents.find((each) => hasStartedOnItemsOf(each, node))
     if (map !== undefined && !(Array.isArray(value) && value.length === childrenOf(map)?.total))
       throw rejection(
         'INVALID_STATE',
@@ -312,6 +311,13 @@ export function retrySafeSteps(ctx: RunContext, run: RunState): number {
   return count
 }
 
+/** Whether `step` is a map that has started children for the items in the value of `list`. */
+function hasStartedOnItemsOf(step: NodeState, list: NodeState): boolean {
+  if (step.kind !== 'children' || step.spec.type !== 'map' || step.children.next === 0) return false
+  const [items] = step.spec.inputs
+  return items !== undefined && isEdge(items) && items.node === list.number
+}
+
 function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
   const { length } = retryableItems(run, node)
   if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: node.number, inChildren: true })
@@ -319,7 +325,7 @@ function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): nu
 }
 
 function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
-  if (stuckChildren(run, node).some(([, repair]) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
+  if (stuckChildren(run, node).some(({ repair }) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
 }
 
 /** A value or a decision concerns one particular step, so it is not passed on to descendants. */

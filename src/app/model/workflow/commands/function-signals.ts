@@ -87,7 +87,8 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
 function isRepeated({ name, idempotencyKey }: Signal, [id, dataHash]: SignalKey, known: readonly SignalKey[]): boolean {
   const earlier = known.find(([each]) => each === id)
   if (earlier === undefined) return false
-  if (earlier[1] === dataHash) return true
+  const [, earlierDataHash] = earlier
+  if (earlierDataHash === dataHash) return true
   const problem = `the idempotency key ${formatArgument(idempotencyKey)} was used for a signal ${name} with other data`
   throw rejection('ALREADY_SIGNALED', `${problem}; use a new key for each signal`)
 }
@@ -101,6 +102,7 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
   // A function that is cleaning up may still wait for a signal.
   if (wait === undefined) expectActive(ctx, run, `${isUpdate ? 'update' : 'signal'} ${name} is too late`)
   if (question !== undefined) {
+    // A question takes only one answer, so none may be in the inbox yet.
     if (wait !== undefined && run.function.signals.every((each) => addressKey(each) !== key)) return
     const problem = `${ctx.id} is not waiting for ${name} with the question ${formatArgument(question)}`
     throw rejection('NOT_WAITING', `${problem}; it was answered, has timed out, or has not been asked`)

@@ -15,7 +15,7 @@ import { VERSION_CHANGED } from '../graphs/versions.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from '../rows/large-values.js'
 import { type ChildTag, childCommands } from '../state/child-protocol.js'
-import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from '../state/node.js'
+import { type ActionNode, type ChildrenNode, FUNCTION_NODE, type NodeState } from '../state/node.js'
 import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from '../state/run.js'
 import { sizeLimitError, sizeOf } from '../state/sizes.js'
 import { childrenOf, isActionNode, isRefused } from '../state/status.js'
@@ -23,29 +23,51 @@ import { type ChildResult, childIdPrefixOf, generatedChildId, largeBytesOf } fro
 import { retrySafeSteps } from './commands.js'
 import type { RunFields } from './protocol.js'
 
+/** Handles the reply to one of the run's messages, or the failure to deliver it. */
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
-  const { node = -1 } = message
-  const step = run.nodes[node]
-  const endsRefusal =
-    step !== undefined && isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
-  if ((isActionNode(step) && step.hasNoWorker) || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node })
+  noteDelivery(ctx, run, message, outcome)
+  // Only the command of a step asks its receiver to keep a receipt.
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
+  if (message.name === 'startChild') return onStartSettled(ctx, run, message, outcome)
+  // A rejection of any other message means that its receiver has ended.
+  if (!isUnknown(outcome)) return
+  // Repeating an old report could undo a later one. The other messages are idempotent.
+  if (message.name === 'childStuck') reportStuck(ctx, run)
+  else resend(ctx, message)
+}
+
+/** A step no longer counts as stuck once its message has found a host, or its child has accepted the start. */
+function noteDelivery(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
+  const step = senderStepOf(run, message)
+  if (!isActionNode(step)) return
+  const endsRefusal = isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
+  if (step.hasNoWorker || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node: step.number })
+}
+
+function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const failure = failureOf(outcome)
   if (failure === null) return
-  const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
-  // Repeating the old report could undo a later one.
-  if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
-  // All other messages are idempotent, and a rejection means that their receiver has ended.
-  if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
-  const event = openChildEvent(ctx, childCommands.startChild.parse(message.args).tag, `${message.type}/${message.to}`)
+  const { tag } = childCommands.startChild.parse(message.args)
+  const event = openChildEvent(ctx, tag, `${message.type}/${message.to}`)
   if (event === null) return
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
-  // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
-  if (isUnknown && !isStopping(run, nodeAt(run, node))) resend(ctx, message)
-  else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
+  if (!isUnknown(outcome)) return ctx.emit('childFailed', { ...event, ...failure })
+  // The child does not exist (see child-protocol.ts), so the start can be sent again. But if the step is stopping, that
+  // start would arrive after its cancellation.
+  if (isStopping(run, nodeAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
+  else resend(ctx, message)
+}
+
+/** Returns the step that has sent a message, unless the run itself has, or the step has left the state. */
+function senderStepOf(run: RunState, { node }: PendingMessage): NodeState | undefined {
+  return node === undefined ? undefined : run.nodes[node]
+}
+
+function isUnknown(outcome: Outcome): boolean {
+  return 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
 }
 
 /** The command with which a child reports its outcome. */
@@ -94,7 +116,10 @@ export function childStuck(ctx: RunContext, { report, tag }: RunFields<'childStu
   else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
 }
 
-/** The command with which a parent passes on a retry. It assumes success, so it needs a report even if nothing changes. */
+/**
+ * The command with which a parent passes on a retry. From then on the parent counts this run as not stuck, so it must
+ * get a report even if the retry has changed nothing.
+ */
 export function retryForParent(ctx: RunContext): void {
   const run = requireRun(ctx)
   if (run.parent === undefined || ctx.caller !== `${run.parent.type}/${run.parent.id}`) return
@@ -119,8 +144,9 @@ export function childSucceededLate(ctx: RunContext, { notice, tag }: RunFields<'
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
-  const node = asKind('command', run.nodes[message.node ?? -1])
+  const node = asKind('command', senderStepOf(run, message))
   const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
+  // The receiver has kept a receipt, in order to recognize a repeated message. It can forget that now.
   if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
   if (run.status === 'terminated') return
   if (isExpired) return resend(ctx, message)
@@ -206,6 +232,7 @@ function identifyChild(tag: ChildTag, sender: string): { index: number; name: st
   return { index: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
 }
 
+/** A generated id ends with a dot and the index of the child's item. */
 function itemOf(childName: string): number {
   return Number(childName.slice(childName.lastIndexOf('.') + 1))
 }

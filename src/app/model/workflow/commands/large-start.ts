@@ -1,3 +1,5 @@
+/** Starts runs whose input is too large for a message, and so arrives as a reference to a stored value. */
+
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { RunContext } from '../reducers/context.js'
 import { isLargeValue } from '../rows/large-values.js'

@@ -1,3 +1,8 @@
+/**
+ * Keeps a run with its *owner*: the caller, such as a signed-in user, for whom it was started. An id can be used by
+ * several runs in turn, so a request that was authorized for one of them must not reach the next.
+ */
+
 import { expectCaller } from '../../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
 import type { ExpectedRun } from '../../entity/visitor.js'

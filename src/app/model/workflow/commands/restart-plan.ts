@@ -1,12 +1,15 @@
 /**
- * Works out from a journal what a restart takes back (decision 0083). Commands are synchronous and cannot read the
- * journal, so the caller does this, and the run accepts the plan only if its journal has not changed since.
+ * Works out from a journal what the restart of a workflow function takes back (decision 0083). It *withdraws* the turn
+ * in which the function asked for the named step, and all later turns, along with the steps that they asked for.
+ *
+ * Commands are synchronous and cannot read the journal, so the caller makes this plan. The run accepts it only if its
+ * journal has not changed since.
  */
 import { formatArgument } from '../../../../common/base/arguments.js'
 import type { JournalStep } from '../api/types.js'
 import type { NodeSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
-import type { Redelivery } from '../reducers/restart-reducer.js'
+import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../rows/journal.js'
 import { FUNCTION_NODE } from '../state/node.js'
 import { type FunctionRun, nodesOf } from '../state/run.js'
@@ -44,6 +47,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
   const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
   for (const [, turn] of withdrawn.slice(1)) expectNoKeptStepEnded(turn, asked)
+  // The turn that asked for the named step may have asked for others, which are withdrawn with it.
   const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
   besideStep.delete(step!)
 
@@ -56,17 +60,20 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     const { step: name, node: number, error, cancelled } = outcome
     const kind = asked.get(name)
     if (kind === undefined) {
+      // A turn that is kept has asked for this step, so it does not run again.
       redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
       continue
     }
     numbers.push(number)
-    if ((error ?? cancelled)?.mayHaveBeenApplied !== false && needsForce(kind, besideStep.has(name)))
-      repeated.push(name)
+    const hadNoEffect = (error ?? cancelled)?.mayHaveBeenApplied === false
+    if (!hadNoEffect && needsForce(kind, besideStep.has(name))) repeated.push(name)
     if (hasOutput) writers.push(name)
   }
 
   const { round, nextNumber } = run.function
-  const handled = withdrawn.find(([, { outcome }]) => outcome?.bytes && asked.get(outcome.step)?.type === 'handler')
+  const outcomes = withdrawn.flatMap(([, { outcome }]) => outcome ?? [])
+  // The outcome of a handler has a size only if it carries a signal or an update.
+  const handled = outcomes.find((outcome) => outcome.bytes > 0 && asked.get(outcome.step)?.type === 'handler')
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
@@ -77,7 +84,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     reopened: (firstTurn?.closes ?? []).filter((name) => !asked.has(name)).map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
-    firstHandled: handled?.[1].outcome?.step,
+    firstHandled: handled?.step,
   }
 }
 
@@ -108,9 +115,9 @@ function expectNoKeptStepEnded(
   if (kept !== undefined) throw endedSince(kept)
 }
 
-/** Returns the number of a closed wait. The state has only the last few, and a restart's placeholder has no target. */
+/** Returns the number of a closed wait. The state keeps only the last few. */
 function closedWaitOf(run: FunctionRun, name: string): number {
-  const node = nodesOf(run).find((each) => each.name === name && each.spec.target !== '')
+  const node = nodesOf(run).find((each) => each.name === name && !isPlaceholder(each))
   if (node === undefined) throw endedSince(name)
   return node.number
 }

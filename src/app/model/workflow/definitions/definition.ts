@@ -1,3 +1,9 @@
+/**
+ * Defines `graph`, and turns any workflow into an entity type. Each run is one entity of that type. Its reducers and
+ * commands are built in, and call the user's code only to build the graph of a new run and to validate what callers
+ * send.
+ */
+
 import {
   expectArgument,
   expectNoExtraArguments,
@@ -226,6 +232,7 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
     {
       commands: handlers,
       views: { owner: ownerOf } satisfies Record<keyof RunViews, unknown>,
+      // The timer has just fired, so it is no longer set.
       timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
     },
   )

@@ -1,3 +1,5 @@
+/** Defines `fn`, a function that callers invoke remotely. It is a graph with a single task. */
+
 import { expectArgument } from '../../../../common/base/arguments.js'
 import type { AcceptedInput, Sent } from '../api/sent-types.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'

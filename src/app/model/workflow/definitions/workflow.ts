@@ -1,3 +1,8 @@
+/**
+ * Defines `workflow`. A workflow function is both an entity type, which holds its runs, and a task, which workers run.
+ * The graph of each run starts with that task as its only node.
+ */
+
 import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
@@ -5,6 +10,7 @@ import type { AcceptedValues, Sent, SentSignals } from '../api/sent-types.js'
 import { functionTask, optionsAndFunction } from '../api/task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
 import { copyIntoRun } from '../graphs/builder.js'
+import { FUNCTION_NODE } from '../state/node.js'
 import { defineWorkflow } from './definition.js'
 
 const CONCURRENCY_DEFAULT = 1_000
@@ -75,7 +81,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
       const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]
       return {
         nodes: [{ type: 'task', target: task.id, inputs }],
-        result: { node: 0 },
+        result: { node: FUNCTION_NODE },
         isFunction: true,
         ...settings,
         ...cleanup,

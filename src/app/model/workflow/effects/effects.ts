@@ -8,29 +8,45 @@ import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js
 import { resetRestartedSteps } from './output.js'
 import { maybeResolveWaiter, syncPermits } from './permits.js'
 
-/** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
-export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nextDueMs(ctx)): T {
+/**
+ * Runs a handler, and then adds the messages, rows and timer that its events call for. Every handler of a run goes
+ * through this. `timerDueMs` is the time for which the run's timer is set, or null if it is not set, as when it has
+ * just fired.
+ */
+export function withEffects<T>(ctx: RunContext, handler: () => T, timerDueMs = nextDueMs(ctx)): T {
   const before = (ctx.state as RunEntityState).run
   const wasFinished = before !== undefined && isFinished(before.status)
   const hadOutcome = before !== undefined && hasOutcome(before)
   const result = handler()
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
+  // The handler may have replaced the run with a new one, to which nothing of the above applies.
   const isSameRun = run.startedAt === before?.startedAt
-  // Each can give the other more to do: a step that fails in either may stop the run, or start the steps after a catch.
-  let needsCommit: boolean
-  do needsCommit = sendDueMessages(ctx, run)
-  while (maybeResolveWaiter(ctx, run))
+  const hasMessagesLeft = sendAndAdmit(ctx, run)
   if (isFunctionRun(run)) applyFunctionEffects(ctx, run, isSameRun && wasFinished)
   syncPermits(ctx, run)
   resetRestartedSteps(ctx, run)
-  if (maybeReportStuck(ctx, run)) needsCommit = true
-  if (run.parent !== undefined && !(isSameRun && hadOutcome) && hasOutcome(run)) reportToParent(ctx, run, run.parent)
-  const dueMs = needsCommit ? ctx.nowMs : nextDueMs(ctx)
-  if (dueMs === beforeMs) return result
+  const hasReportLeft = maybeReportStuck(ctx, run)
+  const hasReportedOutcome = isSameRun && hadOutcome
+  if (run.parent !== undefined && hasOutcome(run) && !hasReportedOutcome) reportToParent(ctx, run, run.parent)
+  // A timer that is due at once causes the next commit, which sends what did not fit into this one.
+  const dueMs = hasMessagesLeft || hasReportLeft ? ctx.nowMs : nextDueMs(ctx)
+  if (dueMs === timerDueMs) return result
   if (dueMs === null) ctx.cancelTimer('due')
   else ctx.setTimer('due', dueMs - ctx.nowMs)
   return result
+}
+
+/**
+ * Sends the due messages, and starts the steps that have their permits. Each can give the other more to do: a step that
+ * fails in either may stop the run, or start the steps after a catch. Returns whether messages wait for the next commit.
+ */
+function sendAndAdmit(ctx: RunContext, run: RunState): boolean {
+  for (;;) {
+    const hasMessagesLeft = sendDueMessages(ctx, run)
+    const hasResolvedWaiter = maybeResolveWaiter(ctx, run)
+    if (!hasResolvedWaiter) return hasMessagesLeft
+  }
 }
 
 /** Handles the run's entity timer. All sleeps, delays, scheduled signals and timeouts share that one timer. */

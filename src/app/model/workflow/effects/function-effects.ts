@@ -1,4 +1,8 @@
-/** The rows and events that follow from the state of a function's run, in the same commit that changes the state. */
+/**
+ * The rows and events that follow from the state of a function's run, in the same commit that changes the state. Above
+ * all, results and failures that the function has yet to receive are *spilled*: moved from the state, whose size is
+ * limited, to rows of their own.
+ */
 
 import { HandlerContext } from '../../entity/context.js'
 import { encode } from '../../entity/values.js'
@@ -8,7 +12,7 @@ import type { RunContext } from '../reducers/context.js'
 import { journalKeys } from '../rows/journal.js'
 import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../state/run.js'
-import { hasCompensation } from '../state/status.js'
+import { hasCompensation, holdsValue } from '../state/status.js'
 import { stepErrorOf } from '../steps/errors.js'
 import { syncIntents } from './intents.js'
 import { journalOf, writeResultRow } from './results.js'
@@ -41,7 +45,7 @@ function spillValues(ctx: RunContext, run: FunctionRun): void {
   if (!isFull()) return
   for (const number of run.function.ready.toReversed()) {
     const node = nodeAt(run, number)
-    if (node.bytes === 0 || hasCompensation(node)) continue
+    if (!holdsValue(node) || hasCompensation(node)) continue
     writeResultRow(ctx, run, node, encode([node.value]))
     ctx.emit('spilled', { node: number })
     if (!isFull()) return

@@ -9,6 +9,7 @@ import { HandlerContext } from '../../entity/context.js'
 import { expectId } from '../../entity/definition.js'
 import { isEqualValue } from '../../entity/equality.js'
 import type { TaskFailure } from '../api/types.js'
+import { NO_STEP } from '../errors/failure.js'
 import { isEdge } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
 import type { RunContext } from '../reducers/context.js'
@@ -28,7 +29,7 @@ import { indexOf } from '../state/node-index.js'
 import { heldLimitsOf } from '../state/permit-state.js'
 import { hasOutcome, hasResult, inputValues, missingResultOf, type RunState, resultOf } from '../state/run.js'
 import { sizeOf, tooLarge } from '../state/sizes.js'
-import { childId, childInput, childTag, nextItem } from '../steps/children.js'
+import { childId, childInput, childTag, keyOriginOf, nextItem } from '../steps/children.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from '../steps/compensation.js'
 import { stuckReportOf } from '../steps/stuck.js'
 import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
@@ -36,7 +37,10 @@ import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 /** A parent stores the names of the steps that a retry would repeat, so their length is limited. */
 const STEP_NAMES_LENGTH_MAX = 100
 
-/** Returns whether messages are left that only need another commit. */
+/**
+ * Sends as much as fits. Returns true if a message has to wait only because this commit is full, so another must
+ * follow.
+ */
 export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
   if (nextSender(run) === undefined) return false
   const room = new OutboxRoom(HandlerContext.senderOf(ctx))
@@ -44,7 +48,11 @@ export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
   for (let hasSent = true; hasSent; ) {
     hasSent = false
     for (const node of indexOf(run).members('maySend')) {
-      while (hasMessageToSend(run, node) && maybeSend(ctx, room, run, node)) hasSent = true
+      while (hasMessageToSend(run, node)) {
+        const hadRoom = maybeSend(ctx, room, run, node)
+        if (!hadRoom) break
+        hasSent = true
+      }
     }
   }
   return room.needsCommit
@@ -61,7 +69,10 @@ function isReportDue(name: string, run: RunState): boolean {
   return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
 
-/** Returns whether a report is left that only needs another commit. */
+/**
+ * Updates the parent's idea of whether the run is stuck. Returns true if the report has to wait because this commit is
+ * full.
+ */
 export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
   if (run.parent === undefined || (run.status !== 'stuck' && run.reported === undefined)) return false
   const room = new OutboxRoom(HandlerContext.senderOf(ctx))
@@ -114,6 +125,10 @@ function hasMessageToSend(run: RunState, node: ActionNode): boolean {
   return hasOrders(node.children) || (node.status === 'running' && nextItem(run, node) !== null)
 }
 
+/**
+ * Sends the next message of a step, or fails the step if that message is invalid. Returns false if there is no room for
+ * it.
+ */
 function maybeSend(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
   if (node.kind !== 'children') return maybeSendCommand(ctx, room, run, node)
   return hasOrders(node.children) ? maybeSendOrders(ctx, room, run, node) : maybeStartChild(ctx, room, run, node)
@@ -162,7 +177,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
     const options = {
       pins: pinsOf(run, node),
       inheritedCause,
-      keyOrigin: node.children.keyOrigins?.find(([each]) => each === item)?.[1],
+      keyOrigin: keyOriginOf(node.children, item),
       ...inheritedFrom(run),
       ...(labels && { labels }),
       ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
@@ -212,35 +227,39 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   return count > 0
 }
 
+/** Returns what the run `name`, which has ended or returned, tells its parent. */
 function childOutcomeOf(name: string, run: RunState): ChildOutcome {
-  if (!hasResult(run)) {
-    const status = run.status === 'terminated' ? run.status : run.stop!.status
-    const ended = { step: '', name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
-    const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
-    if (isUndone(run)) return { status, error, isUndone: true }
-    const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
-    // A function may take another path the next time, on which the same key would belong to another step.
-    const keepsKeys = needsUndo && run.function === undefined
-    // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
-    const repeated = stepsNotUndone(run).filter((step) => !keepsKeys || !hasRepeatableKey(step))
-    const { firstEffect } = run.function ?? {}
-    const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
-    return {
-      status,
-      error,
-      isUndone: false,
-      ...(needsUndo && { needsUndo }),
-      ...(keepsKeys && { keyOrigin: { cause: run.cause, startedAt: run.startedAt } }),
-      ...(names.length > 0 && { repeatedSteps: listOf(names) }),
-    }
-  }
+  if (!hasResult(run)) return outcomeWithoutResult(name, run)
   if (run.function === undefined && missingResultOf(run) !== null)
     return { status: 'completed', value: undefined, isSkipped: true }
   const value = resultOf(run)
   const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
   if (bytes instanceof HoldfastError)
-    return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
+    return { status: 'completed', error: { step: NO_STEP, ...definiteFailure(bytes).failure } }
   return { status: 'completed', value }
+}
+
+/** Besides the error, the parent must learn which effects the run has left behind, in order to undo or retry it. */
+function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
+  const status = run.status === 'terminated' ? run.status : run.stop!.status
+  const ended = { step: NO_STEP, name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
+  const error = status === 'failed' && run.stop?.status === 'failed' ? run.stop.error : ended
+  if (isUndone(run)) return { status, error, isUndone: true }
+  const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
+  // A function may take another path the next time, on which the same key would belong to another step.
+  const keepsKeys = needsUndo && run.function === undefined
+  // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
+  const repeated = stepsNotUndone(run).filter((step) => !keepsKeys || !hasRepeatableKey(step))
+  const { firstEffect } = run.function ?? {}
+  const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
+  return {
+    status,
+    error,
+    isUndone: false,
+    ...(needsUndo && { needsUndo }),
+    ...(keepsKeys && { keyOrigin: { cause: run.cause, startedAt: run.startedAt } }),
+    ...(names.length > 0 && { repeatedSteps: listOf(names) }),
+  }
 }
 
 /** A key depends on the arguments, and the result of another step may differ the next time. */

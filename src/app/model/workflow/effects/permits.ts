@@ -20,7 +20,7 @@ import {
 } from '../../limit/protocol.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { indexOf } from '../state/node-index.js'
-import { permitIndexOf } from '../state/permit-index.js'
+import { type Holder, permitIndexOf, WHOLE_RUN } from '../state/permit-index.js'
 import {
   awaitedLimitOf,
   heldLimitsOf,
@@ -50,14 +50,16 @@ export function syncPermits(ctx: RunContext, run: RunState): void {
   const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
   // Each waiter asks for one limit at a time.
   const idle = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
-  for (const permit of obsolete.splice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
-  for (const node of idle.splice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
+  for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
+  for (const node of idle.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
   index.clearChanges()
-  for (const node of [...obsolete.map((permit) => permit.node), ...idle]) index.markChanged(node)
+  // Whatever was left out stays marked for a later commit.
+  for (const permit of obsolete.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(permit.node)
+  for (const node of idle.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(node)
 }
 
-/** Records that the work has begun. `node` is undefined for the run as a whole. */
-export function recordStart(ctx: RunContext, run: RunState, node: number | undefined): void {
+/** Records that the work has begun. The limiters count that toward their rates. */
+export function recordStart(ctx: RunContext, run: RunState, node: Holder): void {
   for (const permit of unreportedStarts(run, node)) {
     ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
     // A permit that is only for a rate is now obsolete, and its release reports the start.
@@ -66,7 +68,7 @@ export function recordStart(ctx: RunContext, run: RunState, node: number | undef
 }
 
 /** Returns the permits whose limiters have a rate, and have not been told that the work has begun. */
-export function unreportedStarts(run: RunState, node: number | undefined): Permit[] {
+export function unreportedStarts(run: RunState, node: Holder): Permit[] {
   return neededPermitsOf(run, node).filter(({ grant, hasStarted }) => grant?.hasRate && !hasStarted)
 }
 
@@ -105,8 +107,8 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
   const held = heldLimitsOf(run)
   for (const node of permitIndexOf(run).changedHolders()) {
     if (!isWaiter(run, node)) continue
-    const event = { at: ctx.nowMs, ...(node !== undefined && { node }) }
-    const mayBeBlocked = node !== undefined && held.length > 0
+    const event = { at: ctx.nowMs, ...(node !== WHOLE_RUN && { node }) }
+    const mayBeBlocked = node !== WHOLE_RUN && held.length > 0
     const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
     if (blocked !== undefined) {
       const failure = definiteFailure(selfDeadlock(run.nodes[node!]!.name, blocked.id))
@@ -115,25 +117,27 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
     }
     if (!hasAllGrants(run, node) || nextLimitOf(run, node) !== undefined) continue
     ctx.emit('admitted', event)
-    if (node === undefined) recordStart(ctx, run, undefined)
+    if (node === WHOLE_RUN) recordStart(ctx, run, WHOLE_RUN)
     return true
   }
   return false
 }
 
-/** Most runs do not, and so need no index of permits. */
+/** Most runs use no limits, and so need no index of permits. */
 function usesLimits(run: RunState): boolean {
   return run.permits !== undefined || run.limits !== undefined || indexOf(run).changedWithLimits.size > 0
 }
 
-function hasAllGrants(run: RunState, node: number | undefined): boolean {
+function hasAllGrants(run: RunState, node: Holder): boolean {
   return neededPermitsOf(run, node).every(({ grant }) => grant !== undefined)
 }
 
-function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
+function request(ctx: RunContext, run: RunState, node: Holder, { id, spec }: NeededLimit): void {
   const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
-  ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
-  const declaredAt = (node === undefined ? undefined : nodeAt(run, node).asked?.at) ?? startedAt
+  ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== WHOLE_RUN && { node }) })
+  // The settings of a function's step come from the code that has asked for it, which may be newer than the run.
+  const askedAt = node === WHOLE_RUN ? undefined : nodeAt(run, node).asked?.at
+  const declaredAt = askedAt ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
   send(ctx, id, limiterCommands.acquire({ tag: tagOf(run, run.permits!.at(-1)!), request: details }))
 }
@@ -158,8 +162,8 @@ export function failWaiters(ctx: RunContext, limit: string, failure: WaitFailure
   for (const node of waiters.slice(0, MESSAGES_PER_COMMIT_MAX)) failWaiter(ctx, node, failure)
 }
 
-function failWaiter(ctx: RunContext, node: number | undefined, failure: WaitFailure): void {
-  if (node === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs, error: failure.message })
+function failWaiter(ctx: RunContext, node: Holder, failure: WaitFailure): void {
+  if (node === WHOLE_RUN) ctx.emit('cancelRequested', { at: ctx.nowMs, error: failure.message })
   else if (requireRun(ctx).nodes[node]?.status === 'waiting')
     ctx.emit('failed', { at: ctx.nowMs, node, ...definiteFailure(failure), dueAt: null })
 }
@@ -167,7 +171,9 @@ function failWaiter(ctx: RunContext, node: number | undefined, failure: WaitFail
 function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return undefined
-  const permit = permitIndexOf(run).get(Number(tag.split('.').at(-1)))
+  const serial = Number(tag.split('.').at(-1))
+  const permit = permitIndexOf(run).get(serial)
+  // The tag may be that of an earlier run with this id, which has had a permit with the same serial.
   return permit !== undefined && tagOf(run, permit) === tag ? permit : undefined
 }
 

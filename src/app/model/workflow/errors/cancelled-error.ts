@@ -1,3 +1,5 @@
+/** The error that a workflow function receives from a step that was cancelled. */
+
 import { brandClass } from '../../../../common/base/brand.js'
 import type { Cancellation, CancelReason } from '../api/types.js'
 

@@ -1,4 +1,9 @@
-/** Records what a `catch` block may ask of an error, apart from its name, message and causes. */
+/**
+ * Records what a `catch` block may ask of an error, apart from its name, message and causes: its classes, its fields
+ * and its *markers*. A marker is a property `[Symbol.for(name)]: true`, by which some libraries recognize their own
+ * errors.
+ */
+
 import { isRecord } from '../../entity/equality.js'
 import { propertyOf } from '../../entity/error-tree.js'
 import { maskSecrets } from '../../entity/masking.js'

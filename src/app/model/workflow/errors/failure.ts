@@ -1,3 +1,8 @@
+/**
+ * Converts a thrown value into a `TaskFailure`, the form in which a run stores it, and that into a `StepError`, the
+ * form in which it is passed on. The *members* of an error are those in its `errors`, as of an `AggregateError`.
+ */
+
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/error-tree.js'
 import { maskSecrets } from '../../entity/masking.js'
 import { ownTextOf } from '../../entity/outcome.js'
@@ -5,10 +10,15 @@ import { encode } from '../../entity/values.js'
 import type { StepError, TaskFailure } from '../api/types.js'
 import { ErrorDetailsRecorder } from './error-details.js'
 
+/** The `step` of a `StepError` that concerns the run as a whole, such as its timeout. */
+export const NO_STEP = ''
+
 const LENGTH_MAX = { name: 100, message: 1_000, stack: 2_000 }
 /** An error can have many members, and all must fit into the room that a run has for failures. */
 const MEMBER_LENGTH_MAX = { name: 50, message: 200, stack: 300 }
-/** What the steps of a run share once that room is used up. */
+/**
+ * Once that room is used up, the further failures of a run are shrunk, so that together they take at most this much.
+ */
 const SHRUNK_TOTAL_MAX = { bytes: 128 * 1024, messageLength: 30_000 }
 
 /** Converts any thrown value to a record of bounded size, which is safe to store. */

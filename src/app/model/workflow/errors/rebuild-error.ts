@@ -1,3 +1,8 @@
+/**
+ * Turns a stored failure back into an `Error`, so that a `catch` block in another process can treat it like the
+ * original.
+ */
+
 import { isRecord } from '../../entity/equality.js'
 import { cloneValue } from '../../entity/values.js'
 import type { TaskFailure } from '../api/types.js'

@@ -50,6 +50,7 @@ class Ref {
   // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
   static {
     const get = (plain: object, name: string | symbol) => {
+      // `await`, `console.log` and the like read these properties of any object, which is no mistake of the user.
       const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
       if (isProbe) return Reflect.get(plain, name)
       throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')

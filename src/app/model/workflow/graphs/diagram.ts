@@ -3,7 +3,7 @@ import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { GraphNode, RunGraph } from '../api/types.js'
 
 /** The fill and stroke colour of each status. */
-export const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> = {
+export const COLORS: Readonly<Record<GraphNode['status'], readonly [fill: string, stroke: string]>> = {
   pending: ['#ffffff', '#8c959f'],
   waiting: ['#ffffff', '#0969da'],
   running: ['#ddf4ff', '#0969da'],
@@ -24,7 +24,8 @@ export function toMermaid(graph: RunGraph): string {
   })
   const edges = edgesOf(graph).map(({ from, to, isOptional }) => `n${from} ${isOptional ? '-.->' : '-->'} n${to}`)
   const styles = [...new Set(graph.nodes.map(colorOf))].map((status) => {
-    return `classDef ${status} fill:${COLORS[status][0]},stroke:${COLORS[status][1]},color:#1f2328`
+    const [fill, stroke] = COLORS[status]
+    return `classDef ${status} fill:${fill},stroke:${stroke},color:#1f2328`
   })
   return `${['flowchart LR', ...boxes, ...edges, ...styles].join('\n  ')}\n`
 }
@@ -49,12 +50,19 @@ export function doesWork({ type }: GraphNode): boolean {
   return ['function', 'step', 'task', 'command', 'child', 'map'].includes(type)
 }
 
-export function statusOf({ status, execution, hasNoWorker, isOverdue, compensates, children }: GraphNode): string {
-  const label = hasNoWorker ? 'no worker' : isOverdue ? 'overdue' : children?.stuck ? 'child stuck' : status
-  const text = label + (execution > 0 ? `, execution ${execution}` : '')
-  return compensates === undefined ? text : `undo: ${text}`
+/** Returns the second line of a node's box. */
+export function statusOf(node: GraphNode): string {
+  const text = conditionOf(node) + (node.execution > 0 ? `, execution ${node.execution}` : '')
+  return node.compensates === undefined ? text : `undo: ${text}`
 }
 
+function conditionOf({ status, hasNoWorker, isOverdue, children }: GraphNode): string {
+  if (hasNoWorker) return 'no worker'
+  if (isOverdue) return 'overdue'
+  return children?.stuck ? 'child stuck' : status
+}
+
+/** Returns the status whose colour a node has. Whatever needs an operator looks stuck. */
 export function colorOf({ status, hasNoWorker, isOverdue, children }: GraphNode): GraphNode['status'] {
   return hasNoWorker || isOverdue || children?.stuck ? 'stuck' : status
 }

@@ -30,6 +30,7 @@ export interface Edge {
 
 export type NodeInput = Edge | { readonly value: unknown }
 
+/** What a step is to do. Which of the optional fields it has depends on its `type`. */
 export interface NodeSpec {
   readonly type: Exclude<StepType, 'function'>
   /**
@@ -43,7 +44,7 @@ export interface NodeSpec {
   readonly inputs: readonly NodeInput[]
   /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
-  /** See `Deadline`. */
+  /** The wait does not end before this time, which was given as a Date. */
   readonly notBefore?: number
   readonly onTimeout?: 'skip' | 'fail'
   /** The wait takes only the answer to this question. */

@@ -59,17 +59,19 @@ export function versionsToPin(
  * happens in a rolling deploy. They then say nothing about the child's function.
  */
 export function applicablePins(workflow: string, pins: VersionPins): VersionPins {
-  const hostedVersion = pins.atStart?.[workflowKey(workflow)] ?? pins.workflow
-  const isOtherCode = pins.workflow !== undefined && hostedVersion !== pins.workflow
+  const hostedVersion = pins.atStart?.[workflowKey(workflow)]
+  const isOtherCode = pins.workflow !== undefined && hostedVersion !== undefined && hostedVersion !== pins.workflow
   return isOtherCode ? { ...pins, atStart: undefined } : pins
 }
 
 /** @throws RejectedError `VERSION_CHANGED` if a child's graph does not use the versions that its parent requires. */
 export function expectPinnedVersions(nodes: readonly NodeSpec[], pins: VersionPins, hosted: () => Versions): void {
   for (const [key, version] of Object.entries(versionsIn(nodes))) {
-    const atStart = pins.atStart?.[key] ?? version
+    const atStart = pins.atStart?.[key]
+    if (atStart === undefined || version === atStart) continue
     // A workflow may keep using an older version than the newest one. That is a rollback only if the newest is gone.
-    const isRolledBack = version < atStart && (hosted()[key] ?? atStart) < atStart
+    const newest = hosted()[key]
+    const isRolledBack = newest !== undefined && newest < atStart
     if (version > atStart || isRolledBack)
       throw versionChanged(`it would use version ${version} of the ${key}, not ${atStart}`)
   }

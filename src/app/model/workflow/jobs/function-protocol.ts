@@ -1,4 +1,11 @@
-/** The messages between the job of a workflow function and the owner of its run. See decision 0083. */
+/**
+ * The messages between the worker that runs a workflow function, as a *job*, and the host that owns its run (decision
+ * 0083).
+ *
+ * The job begins with a `FunctionStart`. It then sends one `FunctionReport` at a time, and each `FunctionReply` has its
+ * next work. That work is to take *turns*, each of which delivers the outcome of one step to the function, and to run
+ * *inline steps*, the bodies of `ctx.step` and `ctx.transaction`.
+ */
 
 import type { TurnActions } from '../reducers/turn-actions.js'
 import type { StoredOutcome } from '../rows/journal.js'

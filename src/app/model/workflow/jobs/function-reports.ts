@@ -2,7 +2,7 @@
  * Handles the reports of a function's job, on the owner of its run (decision 0083).
  *
  * A report has three parts, which one commit records in this order: the results of inline steps, the turns that the
- * function has taken (turns.ts), and whether the job wants to end. The reply has the job's next work (work.ts).
+ * function has taken (turns.ts), and whether the job wants to end. The reply has the job's next work (function-work.ts).
  */
 
 import { decode } from '../../entity/values.js'
@@ -19,8 +19,9 @@ import { appendEntries, recordTurns } from './turns.js'
 /**
  * Decides whether a report comes from the one job that may append to the journal.
  *
- * A job becomes that one with its first report. It may have been dispatched from a state that was never committed, so
- * only the claim that dispatched it can accept that report. `claimId` is null if another worker has taken its place.
+ * A job becomes that one with its first report. It may have been dispatched from a state that was never committed, by a
+ * host that has lost the shard since. So that report is accepted only under the *claim*, the host's period of ownership,
+ * that dispatched it. `claimId` is the current claim, or null if the job has been given to another worker.
  */
 export function classifyReport(
   run: RunState | undefined,
@@ -80,7 +81,8 @@ function mayEnd(run: FunctionRun, { jobId, state }: FunctionReport): boolean {
 function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault }: FunctionReport): void {
   if (fault === undefined) return withEffects(ctx, () => ctx.emit('jobEnded', { at: ctx.nowMs }))
   const { uncaught, abandonsSteps, ...outcome } = fault
-  if (uncaught !== undefined && maybeBlameStep(ctx, run, uncaught)) return
+  const hasBlamedStep = uncaught !== undefined && maybeBlameStep(ctx, run, uncaught)
+  if (hasBlamedStep) return
   // Without `jobEnded`, the job counts as lost, and its inline steps as possibly started.
   if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
   recordReport(ctx, { jobId, host, serial, durationMs: 0, outcome })

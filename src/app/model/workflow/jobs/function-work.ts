@@ -1,4 +1,7 @@
-/** What the owner of a run tells the job of its function: the outcomes to deliver, and the inline steps to run. */
+/**
+ * What the owner of a run tells the worker that runs its workflow function: the outcomes to deliver to the function,
+ * and the inline steps (the bodies of `ctx.step` and `ctx.transaction`) to run.
+ */
 
 import { encode } from '../../entity/values.js'
 import { unreportedStarts } from '../effects/permits.js'
@@ -35,6 +38,9 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
   }
 }
 
+/**
+ * Returns the function's input. Its node has one if a schema has parsed the run's input, or if it has continued as new.
+ */
 export function roundInputOf(run: RunState): unknown {
   const values = inputValues(run, functionNodeOf(run))
   return values.length === 0 ? run.input : values[0]

@@ -75,6 +75,7 @@ export interface JobReport {
   readonly chunks?: ChunkBatch
 }
 
+/** Whether a report only informs the run, and leaves the job open. */
 export function isNotice({ type }: JobOutcome): boolean {
   return ['started', 'suspected', 'progressed', 'overdue', 'interrupted'].includes(type)
 }
@@ -117,9 +118,9 @@ export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
 export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
   const { jobId, outcome } = report
   const node = nodeOfJob(run, jobId)
-  if (run === undefined || node === undefined || node.notice === outcome.type) return null
+  if (run === undefined || node === undefined) return null
   // A worker repeats its report if the reply is lost.
-  if (node.resultIds?.includes(resultIdOf(report))) return null
+  if (node.notice === outcome.type || node.resultIds?.includes(resultIdOf(report))) return null
   // A transaction has no late results. If it has committed, the run finds that out from its result row.
   if (node.spec.isTransaction && !isCurrentJob(run, jobId)) return null
   if (outcome.type === 'late') return node.spec.isTransaction ? null : report
@@ -221,8 +222,8 @@ function resultIdOf({ host, serial }: JobReport): string {
 export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {
   const baseEvent = { at: ctx.nowMs, node }
   const { notice, crashes } = workerNodeAt(requireRun(ctx), node)
-  if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
-    return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
+  const isLastCrash = wasLost && notice === 'suspected' && crashes + 1 >= CRASHES_MAX
+  if (!isLastCrash) return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
   const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
   withEffects(ctx, () => ctx.emit('failed', { ...baseEvent, error, dueAt: null }))
 }

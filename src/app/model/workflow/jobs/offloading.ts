@@ -36,8 +36,10 @@ export interface Offload {
 export function nodeToOffload(run: RunState): NodeState | undefined {
   if (isFinished(run.status)) return undefined
   const index = indexOf(run)
+  // Such a map cannot complete until its last results are stored, however much room the run has.
   const map = index.find('awaitingLastPage')
-  if (map !== undefined || run.bytes + index.total('bytes') <= HELD_BYTES_TARGET) return map
+  if (map !== undefined) return map
+  if (run.bytes + index.total('bytes') <= HELD_BYTES_TARGET) return undefined
   const candidates = nodesOf(run).filter((node) => movableBytesOf(node) >= STORED_BYTES_MIN)
   return candidates.sort((a, b) => movableBytesOf(b) - movableBytesOf(a)).find((node) => mayOffload(run, node))
 }
@@ -54,8 +56,9 @@ export function offloadOf(run: RunState, node: NodeState): Offload {
 
 /** Whether the run still holds what was stored. An operator may have replaced it meanwhile, or restarted its step. */
 export function isStillHeld(run: RunState | undefined, offload: Offload): boolean {
-  const node = run?.startedAt === offload.startedAt ? run.nodes[offload.node] : undefined
-  if (node?.execution !== offload.execution || isFinished(run!.status)) return false
+  if (run?.startedAt !== offload.startedAt || isFinished(run.status)) return false
+  const node = run.nodes[offload.node]
+  if (node?.execution !== offload.execution) return false
   if (offload.pageBytes === undefined) return node.status === 'completed' && isEqualValue(node.value, offload.value)
   const { previous } = offload.value as ResultPage
   const children = childrenOf(node)

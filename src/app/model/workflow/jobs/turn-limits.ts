@@ -1,4 +1,7 @@
-/** The limits on what a turn may add to the state of its run. Each check describes the excess, or returns undefined. */
+/**
+ * The limits on what one turn of a workflow function may add to the state of its run: steps, children, bytes and
+ * published values. Each check returns a message that describes the excess, or undefined if there is none.
+ */
 
 import { CHILDREN_MAX, NODES_MAX } from '../graphs/graph.js'
 import type { NewStep, PublishedValue } from '../reducers/turn-actions.js'
@@ -15,7 +18,9 @@ const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }
 export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: NodeState): string | undefined {
   const { steps = [], ending, published } = turn
   const excess = published && excessOfPublished(run, published)
-  if (excess !== undefined || (steps.length === 0 && !ending?.bytes)) return excess
+  if (excess !== undefined) return excess
+  if (steps.length === 0 && !ending?.bytes) return undefined
+  // The delivered step leaves the state and so makes room, unless its compensation needs it.
   const leaving = delivered !== undefined && !hasCompensation(delivered) ? delivered : undefined
   const problem =
     excessOfSteps(run, turn, leaving) ?? excessOfMaps(run, steps, leaving) ?? excessOfBytes(run, turn, leaving)

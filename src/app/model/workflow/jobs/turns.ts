@@ -1,4 +1,8 @@
-/** Commits the turns of a function. Each becomes an event, which changes the run, and an entry of the journal. */
+/**
+ * Commits the turns that a workflow function has taken on a worker. In a *turn*, the function receives the outcome of
+ * one step, and runs until it has to wait again. Each becomes an event, which changes the run, and an entry of the
+ * journal, from which the function can be replayed.
+ */
 
 import { HandlerContext } from '../../entity/context.js'
 import { isEqualValue } from '../../entity/equality.js'

@@ -1,5 +1,6 @@
 /**
- * Advances the run of a workflow function. Each round goes through three phases (decision 0121):
+ * Advances the run of a workflow function. A *round* lasts until the function returns or continues as new, and goes
+ * through three phases (decision 0121):
  *
  * - `active`: the function runs.
  * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout
@@ -8,6 +9,7 @@
  */
 
 import type { CancelReason } from '../api/types.js'
+import { NO_STEP } from '../errors/failure.js'
 import { NO_VALUE, type NodeState } from '../state/node.js'
 import { isFunctionStep, takesSignals } from '../state/node-groups.js'
 import { indexOf } from '../state/node-index.js'
@@ -68,11 +70,13 @@ export function beginCleanup(run: FunctionRun, at: number): void {
   for (const node of functionSteps(run)) touch(node)
 }
 
+/** Closes a function whose cleanup cannot finish. `cause` completes a warning that ends with "because". */
 export function giveUpCleanup(run: FunctionRun, cause: string, at: number): void {
   warn(run, `finally blocks and handlers may not have finished, because ${cause}`)
   closeFunction(run, at)
 }
 
+/** Enters the phase 'closed'. The function will receive no further outcome. */
 export function closeFunction(run: FunctionRun, at: number): void {
   run.function.phase = { name: 'closed' }
   for (const node of functionSteps(run)) {
@@ -84,8 +88,9 @@ export function closeFunction(run: FunctionRun, at: number): void {
 /** Whether a closed round must still wait. The next round would forget a child, but a completed run keeps track of it. */
 export function hasRemainingSteps(run: FunctionRun): boolean {
   const index = indexOf(run)
-  const steps = index.total('unsettled') - (isSettled(functionNodeOf(run)) ? 0 : 1)
-  return steps > (run.function.ending?.type === 'returned' ? index.total('independentChildren') : 0)
+  const ownNode = isSettled(functionNodeOf(run)) ? 0 : 1
+  const notAwaited = run.function.ending?.type === 'returned' ? index.total('independentChildren') : 0
+  return index.total('unsettled') > ownNode + notAwaited
 }
 
 function advanceSteps(run: FunctionRun, at: number): void {
@@ -107,7 +112,11 @@ function advanceSteps(run: FunctionRun, at: number): void {
   else startQueued(run, 'queuedWithLimits', at)
 }
 
-/** The input of the next round is decided, so whatever this one made of a further signal would be lost. */
+/**
+ * Whether a function that has ended gives up this handler or wait. If it continues as new, the input of the next round
+ * is decided, so whatever this round made of a further signal would be lost. The signal stays in the inbox for the next
+ * round instead.
+ */
 function stopsListening({ spec, cancelReason }: NodeState, { willContinue }: { willContinue: boolean }): boolean {
   if (spec.type !== 'signal') return spec.type === 'handler'
   return willContinue && !spec.isNonCancellable && cancelReason === undefined
@@ -165,5 +174,5 @@ function abandon(run: FunctionRun, node: NodeState, at: number): void {
 
 function cancelReasonOf(reason: Stop): CancelReason {
   if (reason.status === 'cancelled') return 'cancel'
-  return reason.error.step === '' ? 'timeout' : 'failure'
+  return reason.error.step === NO_STEP ? 'timeout' : 'failure'
 }

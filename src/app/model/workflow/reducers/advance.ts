@@ -73,7 +73,9 @@ function failsRun(run: RunState, node: ActionNode): boolean {
  * skipped if a required input was skipped, or if all of its inputs were.
  */
 function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
-  let [ready, missing, skipped] = [0, 0, 0]
+  let ready = 0
+  let missing = 0
+  let skipped = 0
   for (const input of inputs) {
     const source = isEdge(input) ? nodes[input.node]! : null
     if (source?.spec.type === 'restartInput') continue

@@ -1,4 +1,7 @@
-/** The events that only the runs of workflow functions have. */
+/**
+ * The events that only the runs of workflow functions have. The function runs on a worker as a *job*, which reports its
+ * *turns*: in each, the function receives the outcome of one step, and runs until it has to wait again.
+ */
 
 import type { NodeSpec } from '../graphs/graph.js'
 import { FUNCTION_NODE, type JobNode, NO_VALUE, newNode } from '../state/node.js'

@@ -14,7 +14,10 @@ import { setStatus } from '../state/status.js'
 import { collectOutcome, warn } from '../steps/function-steps.js'
 import { expireWait } from '../steps/wait.js'
 
-/** With more open steps, outcomes go before signals. The handlers of a long backlog would otherwise exceed the limit. */
+/**
+ * With more open steps than this, a run is *crowded*, and outcomes go before signals. Each signal may start a handler
+ * with steps of its own, so a long backlog of signals would otherwise exceed the limit on open steps.
+ */
 const CROWDED_STEPS = 0.9 * NODES_MAX
 const OVERTAKEN = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
 
@@ -23,12 +26,14 @@ interface Match {
   readonly signal: QueuedSignal
 }
 
+/** Ends the waits whose time ran out before the next signal came, and then matches that signal with its wait. */
 export function advanceInbox(run: FunctionRun, at: number): void {
   let next = nextMatch(run)
   const expired = indexOf(run)
     .members('expired')
     .sort((a, b) => Number(a.expiredAt) - Number(b.expiredAt))
   for (const node of expired) {
+    // A signal that came before a timeout must be delivered first, even if no worker was there to take it in time.
     if (next !== undefined && next.signal.at <= Number(node.expiredAt) && !maySkipAhead(run, node)) break
     expireWait(node, at)
     collectOutcome(run, node, at)
@@ -48,7 +53,10 @@ function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
   if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN)
 }
 
-/** A newer signal may have been matched while the turn that has opened this wait was still to come. */
+/**
+ * Keeps the matched signals in the order of the inbox. Say that A came before B, and only B had a wait, so B was
+ * matched. If an earlier turn then opens a wait for A, A must still be delivered first.
+ */
 function moveBeforeNewerSignals(run: FunctionRun, { number }: WaitNode): void {
   const { ready } = run.function
   const matched = indexOf(run).members('matched')
@@ -97,7 +105,10 @@ function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
   return spec.type === 'timer' && isCrowded(run)
 }
 
-/** `advanceInbox` has already ordered the waits, and a restart the outcomes that it delivers again. */
+/**
+ * Whether the outcome of a step is delivered before a signal. Work goes by the time of its end. Waits go first, because
+ * `advanceInbox` has ordered them already, and so do the outcomes that a restart delivers again.
+ */
 function precedes(node: NodeState, signal: QueuedSignal): boolean {
   return node.kind === 'wait' || node.outcomeEntry !== undefined || node.updatedAt < signal.at
 }
@@ -113,7 +124,10 @@ export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'in
   return addressKey({ name: target, question, isUpdate })
 }
 
-/** A name cannot contain a slash. */
+/**
+ * Returns a string that is equal for a signal and the waits that take it. It is unambiguous, because a name has no
+ * slash.
+ */
 export function addressKey({ name, question = '', isUpdate }: Address): string {
   return `${isUpdate ? 'update' : 'signal'}/${name}/${question}`
 }

@@ -1,4 +1,8 @@
-/** The events of a run that concern its output stream. See output.ts. */
+/**
+ * The events of a run that concern its output, the stream of chunks that its steps write for `run.output()`.
+ * effects/output.ts decides when they are emitted.
+ */
+
 import type { OutputContent } from '../rows/output-rows.js'
 import type { NodeState, OutputWriter } from '../state/node.js'
 import { type RunEntityState, type RunState, startedRun, workerNodeAt } from '../state/run.js'

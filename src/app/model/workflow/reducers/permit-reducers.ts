@@ -1,4 +1,7 @@
-/** The events that track the permits of a run. See permits.ts. */
+/**
+ * The events that track the permits of a run. A step or a run with a limit needs a *permit* from that limit's entity
+ * before it may start. effects/permits.ts requests and releases them.
+ */
 
 import { assert } from '../../../../common/base/assert.js'
 import type { Grant, Position } from '../../limit/protocol.js'
@@ -52,8 +55,10 @@ export const permitReducers = {
   },
 }
 
+export type PermitBookkeeping = `permit${'Queued' | 'Granted' | 'Used' | 'Released'}`
+
 /** Whether an event only keeps track of messages, so that the history leaves it out. */
-export function isPermitBookkeeping(type: string): type is `permit${'Queued' | 'Granted' | 'Used' | 'Released'}` {
+export function isPermitBookkeeping(type: string): type is PermitBookkeeping {
   return type in permitReducers && type !== 'permitRequested' && type !== 'admitted'
 }
 

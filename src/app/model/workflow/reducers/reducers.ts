@@ -1,5 +1,6 @@
 /** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
 
+import { NO_STEP } from '../errors/failure.js'
 import { type Graph, nodeNames } from '../graphs/graph.js'
 import { forgetValueHash } from '../state/causes.js'
 import type { StuckReport } from '../state/child-protocol.js'
@@ -18,7 +19,7 @@ import {
   startedRun,
   undoneBy,
 } from '../state/run.js'
-import { isSafeToRetry, isSettled, runsOnWorker, setStatus, touch } from '../state/status.js'
+import { holdsValue, isSafeToRetry, isSettled, runsOnWorker, setStatus, touch } from '../state/status.js'
 import {
   type AttemptInfo,
   actionEvents,
@@ -156,7 +157,7 @@ export const reducers = {
     requestStop(startedRun(state), { status: 'cancelled' }, at)
   },
   timedOut(state: RunEntityState, { at }: { at: number }): void {
-    requestStop(startedRun(state), timeoutOf('', 'the run exceeded its timeout'), at)
+    requestStop(startedRun(state), timeoutOf(NO_STEP, 'the run exceeded its timeout'), at)
   },
   terminated(state: RunEntityState, { at }: { at: number }): void {
     const run = startedRun(state)
@@ -203,7 +204,7 @@ function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
     return
   }
   // A signal that has a value was sent with a delay, and has not timed out.
-  if (node.bytes > 0) return
+  if (holdsValue(node)) return
   if (run.function !== undefined) node.expiredAt = dueAt
   else if (node.spec.onTimeout === 'fail')
     stop(run, timeoutOf(node.name, `the signal ${node.name} did not arrive in time`), at)

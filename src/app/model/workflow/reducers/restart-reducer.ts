@@ -1,7 +1,10 @@
-/** Takes the state of a function's run back to the moment before one of its turns. */
+/**
+ * Takes the run of a workflow function back to the moment before one of its turns. That turn and all later ones are
+ * *withdrawn*: the steps that they asked for are forgotten, and the function takes those turns again.
+ */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
-import { isAction } from '../graphs/graph.js'
+import { isAction, type NodeSpec } from '../graphs/graph.js'
 import { NO_VALUE, type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import {
@@ -20,6 +23,16 @@ import { advance } from './advance.js'
 
 /** What a node takes in the run's state, apart from its name. */
 const PLACEHOLDER_BYTES = 200
+
+/** Stands in for a step that has left the state. It is a timer, so that nothing can ever start it. */
+function placeholderSpec(): NodeSpec {
+  return { type: 'timer', target: '', inputs: [] }
+}
+
+/** No step that a function asks for has an empty target. */
+export function isPlaceholder({ spec }: NodeState): boolean {
+  return spec.target === ''
+}
 
 /** A withdrawn turn has delivered the outcome of a step that is not withdrawn, so the function must receive it again. */
 export interface Redelivery {
@@ -53,7 +66,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
   for (const number of reopened) resume(nodeAt(run, number), at)
   state.entries++
-  // Every turn but the first has delivered an outcome.
+  // Every turn but the first delivers an outcome, so with nothing to deliver again, the first turn was withdrawn.
   if (redeliveries.length === 0) state.startsOver = true
   if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending
@@ -69,13 +82,13 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
 }
 
 /**
- * The outcome stays in the journal, because the state could not hold all of them. A step that has left the state gets a
- * placeholder, which is a timer so that nothing can ever start it.
+ * Queues an outcome to be delivered again. It stays in the journal, because the state could not hold all of them. A
+ * step that has left the state gets a placeholder.
  */
 function makeReady(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
   let node = run.nodes[number]
   if (node === undefined) {
-    node = newNode({ type: 'timer', target: '', inputs: [] }, { name, number, at })
+    node = newNode(placeholderSpec(), { name, number, at })
     node.status = status
     node.asked = { at, after: null, bytes: PLACEHOLDER_BYTES + name.length }
     indexOf(run).add(node)
@@ -96,7 +109,10 @@ function resume(node: NodeState, at: number): void {
   if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
 }
 
-/** Their senders were told that the function had ended without reading them. */
+/**
+ * The senders of these updates were told that the function had ended without reading them, so it must not read them
+ * now.
+ */
 function dropUnreadUpdates(state: FunctionState): void {
   const unread = new Set(state.signals.map(({ update }) => update))
   state.signals = state.signals.filter(({ isUpdate }) => !isUpdate)

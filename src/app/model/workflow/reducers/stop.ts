@@ -37,13 +37,16 @@ export function stop(run: RunState, reason: Stop, at: number): void {
   advanceStop(run, reason, at)
 }
 
+/** Takes a stopping run as far as it can go: it ends the steps, runs the compensations, and then ends the run. */
 export function advanceStop(run: RunState, reason: Stop, at: number): void {
   const index = indexOf(run)
   if (isFunctionRun(run) && functionNodeOf(run).status !== 'running') loseJob(run, at)
   for (const node of index.agenda()) if (isForwardStep(node)) stopNode(run, node, at)
+  // These steps wait only for children that are stuck in their own compensations, so they can have no further effect.
   const undoing = index.members('mayNeedRepair').filter((node) => isForwardStep(node) && isStuckUndoing(node))
   const hasStopped = index.total('unsettled') === undoing.length
   if (!hasStopped && index.total('begunCompensations') === 0) return setRunStatus(run, openStatusOf(run), at)
+  // The first compensation that has started and not ended holds back all later ones.
   const compensations = index.members('openCompensations')
   for (const node of compensations) {
     const isReady = hasStopped && isSettled(undoneBy(run, node))

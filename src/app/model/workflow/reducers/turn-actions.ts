@@ -1,4 +1,8 @@
-/** What a function can do in one turn. */
+/**
+ * What a workflow function can do in one *turn*, in which it receives the outcome of one step, and runs until it has to
+ * wait again.
+ */
+
 import type { NodeSpec } from '../graphs/graph.js'
 import type { SizedValue } from '../state/node.js'
 import type { Ending } from '../state/run.js'

@@ -1,4 +1,7 @@
-/** Applies one turn of a function to the state of its run. */
+/**
+ * Applies one turn of a workflow function to the state of its run. In a *turn*, the function receives the outcome of
+ * one step, and runs until it has to wait again. On the way it may ask for new steps, cancel others, or end.
+ */
 
 import { type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -32,7 +35,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const { at, steps = [] } = turn
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
-  if (delivered !== undefined) deliver(run, delivered, steps.length === 0)
+  if (delivered !== undefined) deliver(run, delivered, { askedForNothing: steps.length === 0 })
   addSteps(run, steps, { at, after: delivered?.name ?? null })
   for (const name of turn.cancels ?? []) {
     const node = indexOf(run).named(name)
@@ -46,7 +49,10 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   advance(run, at)
 }
 
-/** Only failures without progress count. A run that lasts for months would otherwise add up unrelated ones. */
+/**
+ * Counts the turn, and forgets the function's earlier failures. Only failures in a row count toward its attempts, or a
+ * run that lasts for months would add up unrelated ones.
+ */
 function noteProgress(run: FunctionRun): void {
   const own = functionNodeOf(run)
   run.function.entries++
@@ -57,8 +63,12 @@ function noteProgress(run: FunctionRun): void {
   touch(own)
 }
 
-/** A step stays in the state for a while if its turn can be withdrawn, or if a lost attempt may still report a result. */
-function deliver(run: FunctionRun, node: NodeState, askedForNothing: boolean): void {
+/**
+ * Records that the function has received a step's outcome. The step then leaves the state, except in two cases. If the
+ * function turns out not to catch its failure, this turn is withdrawn and the step waits for a repair. And if an
+ * attempt was lost, it may still report a result.
+ */
+function deliver(run: FunctionRun, node: NodeState, { askedForNothing }: { askedForNothing: boolean }): void {
   const { signals } = run.function
   const signal = signalFor(run, node)
   if (signal !== undefined) signals.splice(signals.indexOf(signal), 1)
@@ -71,9 +81,10 @@ function deliver(run: FunctionRun, node: NodeState, askedForNothing: boolean): v
 
 function limitRetainedSteps(run: FunctionRun): void {
   let bytes = 0
-  for (const [newer, node] of indexOf(run).members('retained').reverse().entries()) {
+  const newestFirst = indexOf(run).members('retained').reverse()
+  for (const [position, node] of newestFirst.entries()) {
     bytes += (node.asked?.bytes ?? 0) + heldBytesOf(node)
-    if (newer >= RETAINED_MAX.steps || bytes > RETAINED_MAX.bytes) removeStep(run, node)
+    if (position >= RETAINED_MAX.steps || bytes > RETAINED_MAX.bytes) removeStep(run, node)
   }
 }
 
@@ -97,6 +108,7 @@ function addSteps(
   }
 }
 
+/** Counts a step that is cancelled before it starts, and warns of the first few. */
 function noteRefusal(run: FunctionRun, { name, spec }: NodeState, cause: string): void {
   run.function.refusals++
   if (spec.type === 'handler' || spec.type === 'condition') return

@@ -14,13 +14,10 @@ export function journalFrom(given: unknown): Journal | null {
   const parsed = Object(typeof given === 'string' ? parseOrNull(given) : given)
   if ('format' in parsed && parsed.format !== FORMAT) return null
   const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
+  const hasHeader =
+    typeof journal.workflow === 'string' && typeof journal.id === 'string' && typeof journal.version === 'number'
   const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
-  return hasTurns &&
-    typeof journal.workflow === 'string' &&
-    typeof journal.id === 'string' &&
-    typeof journal.version === 'number'
-    ? (journal as Journal)
-    : null
+  return hasHeader && hasTurns ? (journal as Journal) : null
 }
 
 function isTurn(turn: Partial<JournalTurn> | null | undefined): boolean {

@@ -21,7 +21,10 @@ export interface JournalId {
 export interface StoredOutcome extends JournalOutcome {
   /** The number of the step. */
   readonly node: number
-  /** The value is missing or the error truncated, because it has a row of its own, or is in the turn at `entry`. */
+  /**
+   * The value is missing here, or the error truncated, because it is stored in a row of its own, or in the turn at
+   * `entry`.
+   */
   readonly isSpilled?: true
   /** After a restart, the index of the withdrawn turn that has delivered the same outcome. */
   readonly entry?: number

@@ -26,9 +26,10 @@ export const LARGE_VALUE_BYTES_MAX = 32 * MiB
 export const COLLECTED_BYTES_MAX = 128 * MiB
 /** A smaller value always stays in its run, because its reference would save little. */
 export const STORED_BYTES_MIN = 512
+/** Takes the place of `startedAt` in the keys of an input, which is stored before its run has started. */
 export const INPUT_SCOPE = 'input'
 
-/** The key of a value, or the beginning that the keys of a run's values share. */
+/** The key of a value, or a *scope*: the beginning that the keys of a run's values share. */
 export type ValueKey = readonly (string | number)[]
 
 export interface LargeValue {
@@ -75,12 +76,18 @@ export function scopeOf(name: string, { startedAt, parentScope, function: state 
 }
 
 export function scopeOfNextRound(scope: ValueKey): ValueKey {
-  return scope.with(-1, (scope.at(-1) as number) + 1)
+  const round = scope.at(-1) as number
+  return scope.with(-1, round + 1)
 }
 
 /** Whether a key is under the same root as `scope`. Any other reference was copied or forged by a caller. */
-export function isUnderSameRoot(key: ValueKey, scope: ValueKey): boolean {
-  return key[0] === scope[0] && key[1] === scope[1]
+export function isUnderSameRoot([workflow, id]: ValueKey, [rootWorkflow, rootId]: ValueKey): boolean {
+  return workflow === rootWorkflow && id === rootId
+}
+
+/** Returns the root run of a key or scope, as `workflow/id`. */
+export function rootNameOf([workflow, id]: ValueKey): string {
+  return `${workflow}/${id}`
 }
 
 /** Returns the length of an array, which may be stored apart, or undefined for any other value. */

@@ -42,8 +42,8 @@ type StoredChunks = readonly [first: Position, step: string, index: number, coun
 export const STREAM_START: Position = [0, 0]
 const MSGPACK_ARRAY_32 = 0xdd
 
-export function comparePositions(a: Position, b: Position): number {
-  return a[0] - b[0] || a[1] - b[1]
+export function comparePositions([revisionA, offsetA]: Position, [revisionB, offsetB]: Position): number {
+  return revisionA - revisionB || offsetA - offsetB
 }
 
 export function lastPositionOf(segment: Segment): Position {
@@ -83,10 +83,15 @@ export function segmentsOf(row: unknown): Segment[] {
   })
 }
 
+/** Puts the header of a MessagePack array before the concatenated chunks, so that one call decodes them all. */
 export function decodeChunks({ count, bytes }: ChunkBatch): unknown[] {
   const header = Uint8Array.of(MSGPACK_ARRAY_32, 0, 0, 0, 0)
   new DataView(header.buffer).setUint32(1, count)
   return decode(concatenate(header, bytes))
+}
+
+function revisionOf({ first: [revision] }: Segment): number {
+  return revision
 }
 
 function concatenate(first: Uint8Array, second: Uint8Array): Uint8Array {
@@ -103,7 +108,7 @@ export function joinSegments(segments: readonly Segment[]): Segment[] {
     const last = joined.at(-1)
     const isContinued = last?.type === 'chunks' && next.type === 'chunks' && last.step === next.step
     // Another handler of the step would have started a new revision.
-    if (!isContinued || last.first[0] !== next.first[0]) joined.push(next)
+    if (!isContinued || revisionOf(last) !== revisionOf(next)) joined.push(next)
     else {
       const bytes = concatenate(last.bytes, next.bytes)
       joined[joined.length - 1] = { ...last, count: last.count + next.count, bytes }

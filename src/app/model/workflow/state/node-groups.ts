@@ -1,7 +1,9 @@
 /**
- * The sets of nodes, and the sums over nodes, that a `NodeIndex` keeps up to date. Each depends only on the node itself,
- * so a change to one node never affects the entry of another.
+ * The sets of nodes, and the sums over nodes, that a `NodeIndex` keeps up to date, so that a run need not scan its
+ * nodes after each event. Each test depends only on the node itself, so a change to one node never affects the entry of
+ * another. node.ts explains the fields.
  */
+
 import {
   type ActionNode,
   type Children,
@@ -28,18 +30,23 @@ import {
 export const WAIT_GROUPS = {
   /** The waits and handlers that can take a signal. */
   listening: (node) => node.status === 'pending' && takesSignals(node),
+  /** The waits that have been matched with a signal, which the function has yet to receive. */
   matched: (node) => node.status === 'triggered' && node.delivery === 'ready' && takesSignals(node),
+  /** The waits whose time has run out, and that end once the earlier signals are delivered. */
   expired: (node) => node.expiredAt !== undefined,
+  /** The waits that the function has ended by itself, such as a condition that holds. */
   closedWaits: (node) => node.delivery === 'delivered',
 } satisfies Record<string, (node: WaitNode) => boolean>
 
 export const ACTION_GROUPS = {
   waitingForPermit: (node) => node.status === 'waiting',
   withFailure: (node) => node.failure !== undefined,
+  /** The steps whose whole failure has yet to be moved to a row of the journal. */
   withFailureToSpill: (node) => typeof node.wholeFailure === 'object',
   openCompensations: (node) =>
     node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
   compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
+  /** The steps that may make the run stuck. steps/stuck.ts decides whether they do. */
   mayNeedRepair: (node) =>
     node.status === 'stuck' ||
     node.hasNoWorker ||
@@ -58,6 +65,7 @@ export const WORKER_GROUPS = {
   queuedTransactions: (node) => isQueued(node) && node.kind === 'transaction' && node.spec.limits === undefined,
   queuedWithLimits: (node) => isQueued(node) && node.spec.limits !== undefined,
   awaitingResolution: awaitsResolution,
+  /** The transaction steps whose rows must be written or deleted. See effects/intents.ts. */
   withStaleIntent: (node) => node.kind === 'transaction' && node.intent !== requiredIntentOf(node),
   /** The steps that have written output, and have since started again or been reset by a restart. */
   withStaleOutput: ({ writer, jobNumber, status, startedAt }) =>
@@ -82,7 +90,9 @@ export const TOTALS = {
   delivered: (node) => node.delivery === 'delivered',
   /** The steps that will give the function a turn even if no signal comes. */
   comingOutcomes: hasOutcomeComing,
+  /** The results that the function has yet to receive, and that can be moved from the state to rows of their own. */
   spillableBytes: (node) => (node.delivery === 'ready' && !hasCompensation(node) ? node.bytes : 0),
+  /** Such results that have been moved already. */
   spilledReadyBytes: (node) => (node.delivery === 'ready' ? (node.spilledBytes ?? 0) : 0),
 } satisfies Record<string, (node: NodeState) => number | boolean>
 
@@ -96,6 +106,7 @@ export function isForwardStep({ spec }: NodeState): boolean {
   return spec.compensates === undefined && spec.type !== 'restartInput'
 }
 
+/** In the run of a workflow function: whether the function has asked for this step, and awaits its outcome. */
 export function isFunctionStep(node: NodeState): boolean {
   return node.number !== FUNCTION_NODE && isForwardStep(node)
 }
@@ -104,6 +115,7 @@ export function takesSignals({ spec }: Pick<NodeState, 'spec'>): boolean {
   return spec.type === 'signal' || spec.type === 'handler'
 }
 
+/** Whether a compensation has neither been started nor left to an operator. */
 export function isUntouched({ status, startedAt, awaitsDecision }: ActionNode): boolean {
   return status === 'pending' && startedAt === undefined && !awaitsDecision
 }
@@ -113,6 +125,7 @@ export function requiredIntentOf(node: TransactionNode): TransactionNode['intent
   return node.status === 'running' ? 'open' : 'closed'
 }
 
+/** Whether some open children have yet to be told to stop or to retry. */
 export function hasOrders({ toStop, toRetry = [] }: Children): boolean {
   return toStop.length > 0 || toRetry.length > 0
 }

@@ -1,8 +1,9 @@
 /**
  * Lets an event cost as much as the steps that it changes, however many others are open (decision 0119).
  *
- * The index is derived from the nodes, and is never stored. A new one has all nodes on its agenda, so a run behaves
- * the same whether or not it has just been loaded.
+ * The index keeps the groups and totals of node-groups.ts, the timers, and the *agenda*: the nodes that `advance` has to
+ * look at, because they or their inputs have changed. It is derived from the nodes, and is never stored. A new one has all
+ * nodes on its agenda, so a run behaves the same whether or not it has just been loaded.
  */
 
 import { processWide } from '../../../../common/base/process-wide.js'
@@ -94,7 +95,7 @@ export class NodeIndex {
   /** Removes a step from the run of a function, whose steps have no edges. */
   remove(node: NodeState): void {
     const entry = this.#entries.get(node.name)
-    if (entry !== undefined) this.#count(entry, -1)
+    if (entry !== undefined) this.#count(entry, 'delete')
     this.#entries.delete(node.name)
     this.#stale.delete(node)
     this.#agenda.delete(node)
@@ -186,16 +187,18 @@ export class NodeIndex {
     for (let node = this.#stale.pop(); node !== undefined; node = this.#stale.pop()) {
       const before = this.#entries.get(node.name)
       const after = entryOf(node)
-      if (before !== undefined) this.#count(before, -1)
-      this.#count(after, 1)
+      if (before !== undefined) this.#count(before, 'delete')
+      this.#count(after, 'add')
       this.#entries.set(node.name, after)
-      if (after.isSettled !== (before?.isSettled ?? false)) this.#tellDependents(after)
+      const wasSettled = before?.isSettled === true
+      if (after.isSettled !== wasSettled) this.#tellDependents(after)
     }
   }
 
-  #count(entry: Entry, sign: 1 | -1): void {
+  /** Adds an entry to the groups, totals and timers, or takes it out of them. */
+  #count(entry: Entry, change: 'add' | 'delete'): void {
     const { node, groups, amounts } = entry
-    const change = sign === 1 ? 'add' : 'delete'
+    const sign = change === 'add' ? 1 : -1
     for (const name of groups) {
       const group =
         this.#groups.get(name) ?? new SortedSet(name === 'openCompensations' ? byCompensationOrder : byNumber)
@@ -218,6 +221,7 @@ export class NodeIndex {
     }
   }
 
+  /** Adds `change` to the number of a node's inputs that have not ended, and returns the new number. */
   #countMissing({ number }: NodeState, change: number): number {
     const missing = (this.#missingInputs[number] ?? 0) + change
     this.#missingInputs[number] = missing

@@ -1,5 +1,5 @@
 /**
- * The state of one step of a run, by kind. The other files of this folder have the transitions of each kind.
+ * The state of one step of a run, by kind. The files in ../steps have the transitions of each kind.
  *
  * | kind | steps | ends with |
  * |---|---|---|
@@ -24,6 +24,7 @@ export type WorkerNode = JobNode | TransactionNode
 /** The number of the node that runs a workflow function. It is a task that adds the other nodes. */
 export const FUNCTION_NODE = 0
 
+/** What a node without a value has. A value that is `undefined` has a size, and so differs from this. */
 export const NO_VALUE = { value: undefined, bytes: 0 }
 
 interface BaseNode extends FunctionStep {
@@ -56,7 +57,7 @@ interface FunctionStep {
   cancelReason?: CancelReason
   /** See `StoredOutcome.entry`. */
   outcomeEntry?: number
-  /** The size of the value, if that is in a row of the journal. */
+  /** The size of the value, if that was *spilled*: moved from the state to a row of the journal. */
   spilledBytes?: number
 }
 
@@ -71,7 +72,10 @@ interface BaseAction extends BaseNode {
   hasNoWorker: boolean
   error: string | null
   failure?: TaskFailure
-  /** What a function receives if `failure` is truncated. The effects of the commit move it to a row of the journal. */
+  /**
+   * What a function receives if `failure` is truncated. The commit's effects move it to a row of the journal, and leave
+   * 'spilled' here.
+   */
   wholeFailure?: TaskFailure | 'spilled'
   /** Some attempt has ended without a result, and may have had an effect nevertheless. */
   isUncertain?: true

@@ -3,8 +3,11 @@ import { processWide } from '../../../../common/base/process-wide.js'
 import { indexOf } from './node-index.js'
 import type { Permit, RunState } from './run.js'
 
-/** The number of a node, or undefined for the run as a whole. */
-type Holder = number | undefined
+/** Stands for the run itself, whose permits and events are stored without the number of a node. */
+export const WHOLE_RUN = undefined
+
+/** What a permit is for: the node with this number, or the run as a whole. */
+export type Holder = number | typeof WHOLE_RUN
 
 const indexes = processWide('permitIndexes', new WeakMap<RunState['nodes'], PermitIndex>())
 
@@ -56,11 +59,11 @@ class PermitIndex {
 
   /** Returns those who may have something to request or release. The run itself is always among them. */
   changedHolders(): Holder[] {
-    return [undefined, ...[...this.#changed].sort((a, b) => a - b)]
+    return [WHOLE_RUN, ...[...this.#changed].sort((a, b) => a - b)]
   }
 
   markChanged(holder: Holder): void {
-    if (holder !== undefined) this.#changed.add(holder)
+    if (holder !== WHOLE_RUN) this.#changed.add(holder)
   }
 
   clearChanges(): void {

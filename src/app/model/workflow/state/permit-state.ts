@@ -1,10 +1,13 @@
-/** Derives from a run's state which permits it needs. A `node` of undefined stands for the run as a whole. */
+/**
+ * Derives from a run's state which permits it needs. Work that has limits must get a *permit* from each of them before
+ * it may start, and is a *waiter* until then. That work is either one attempt of a step, or the run as a whole.
+ */
 
 import { encode } from '../../entity/values.js'
 import { type LimitSpec, limiterIdOf } from '../../limit/protocol.js'
 import type { NodeSpec } from '../graphs/graph.js'
 import { indexOf } from './node-index.js'
-import { permitIndexOf } from './permit-index.js'
+import { type Holder, permitIndexOf, WHOLE_RUN } from './permit-index.js'
 import { isFinished, nodeAt, type Permit, type RunState } from './run.js'
 import { isActionNode } from './status.js'
 
@@ -27,28 +30,28 @@ export function inAcquisitionOrder(specs: readonly LimitSpec[] = [], fairnessKey
   return limits.sort((a, b) => isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1))
 }
 
-export function limitsOf(run: RunState, node: number | undefined): NeededLimit[] {
-  return inAcquisitionOrder(node === undefined ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
+export function limitsOf(run: RunState, node: Holder): NeededLimit[] {
+  return inAcquisitionOrder(node === WHOLE_RUN ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
 }
 
 /** Returns the first limit that a waiter has not been granted. */
-export function nextLimitOf(run: RunState, node: number | undefined): NeededLimit | undefined {
+export function nextLimitOf(run: RunState, node: Holder): NeededLimit | undefined {
   const permits = neededPermitsOf(run, node)
   return limitsOf(run, node).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
 }
 
-export function isWaiter(run: RunState, node: number | undefined): boolean {
-  return node === undefined ? run.isWaiting === true && !isFinished(run.status) : run.nodes[node]?.status === 'waiting'
+export function isWaiter(run: RunState, node: Holder): boolean {
+  return node === WHOLE_RUN ? run.isWaiting === true && !isFinished(run.status) : run.nodes[node]?.status === 'waiting'
 }
 
 /** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
-export function awaitedLimitOf(run: RunState, node: number | undefined): string | undefined {
+export function awaitedLimitOf(run: RunState, node: Holder): string | undefined {
   return isWaiter(run, node) ? nextLimitOf(run, node)?.id : undefined
 }
 
-/** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
-export function waitersOf(run: RunState): (number | undefined)[] {
-  if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
+/** Returns the numbers of the waiting nodes, or `WHOLE_RUN` alone if the run as a whole is waiting. */
+export function waitersOf(run: RunState): Holder[] {
+  if (run.isWaiting) return isFinished(run.status) ? [] : [WHOLE_RUN]
   return indexOf(run)
     .members('waitingForPermit')
     .map(({ number }) => number)
@@ -59,34 +62,40 @@ export function awaitedLimitsOf(run: RunState): string[] {
   return [...new Set(waitersOf(run).flatMap((node) => nextLimitOf(run, node)?.id ?? []))]
 }
 
-/** The start time distinguishes the run from deleted runs with the same id. */
+/**
+ * Names a permit in the messages to its limiter. The start time distinguishes the run from deleted runs with the same
+ * id.
+ */
 export function tagOf({ startedAt }: RunState, { serial }: Permit): string {
   return `${startedAt}.${serial}`
 }
 
 /** Returns the ids of the concurrency limits that a run and its ancestors hold until they end. */
 export function heldLimitsOf(run: RunState): string[] {
-  const own = limitsOf(run, undefined).filter(({ spec }) => spec.settings.concurrency !== undefined)
+  const own = limitsOf(run, WHOLE_RUN).filter(({ spec }) => spec.settings.concurrency !== undefined)
   return [...(run.ancestorLimits ?? []), ...own.map(({ id }) => id)]
 }
 
+/** Whether the run must keep a permit, or its request for one. Otherwise it releases it. */
 export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasStarted }: Permit): boolean {
+  // A permit that is only for a rate has served its purpose once the work has begun.
   if (hasStarted && !grant?.hasConcurrency) return false
   if (number === undefined) return !isFinished(run.status)
   const node = run.nodes[number]
   if (!isActionNode(node)) return false
+  // A waiter collects the permits for its next attempt.
   if (node.status === 'waiting') return jobNumber === node.jobNumber + 1
   // A task without a worker would keep the permit from others for as long as it is stuck.
   return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
 }
 
-export function neededPermitsOf(run: RunState, node: number | undefined): Permit[] {
+export function neededPermitsOf(run: RunState, node: Holder): Permit[] {
   const permits = run.permits === undefined ? [] : permitIndexOf(run).of(node)
   return permits.filter((permit) => isNeeded(run, permit))
 }
 
 /** Records whether the current attempt of a node may have started, and so counts toward the rates of its limits. */
-export function setMayHaveStarted(run: RunState, node: number | undefined, mayHaveStarted: boolean): void {
+export function setMayHaveStarted(run: RunState, node: Holder, mayHaveStarted: boolean): void {
   for (const permit of neededPermitsOf(run, node)) permit.mayHaveStarted = mayHaveStarted
 }
 

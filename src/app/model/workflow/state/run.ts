@@ -1,9 +1,12 @@
 /**
  * The state of a workflow run. The semantics follow Flipkart's Flux.
  *
- * A *node* is a step of the graph. A *job* is one attempt of a task. A *stuck* task
- * has failed permanently and awaits repair. A *restart* sets a restart input, and restarts its task and everything
- * downstream, like a reset in Temporal.
+ * - A *node* is a step of the run. A *job* is one attempt of a task. A *stuck* task has failed permanently and awaits
+ *   repair.
+ * - A *restart* of a graph sets a restart input, and restarts its task and everything downstream, like a reset in
+ *   Temporal.
+ * - A workflow function takes *turns*. In each it receives the outcome of one step, and runs until it has to wait again.
+ *   Its *journal* lists the turns of one *round*, which lasts until the function returns or continues as new.
  *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
@@ -162,7 +165,10 @@ export interface RunState {
   readonly keyOrigin?: KeyOrigin
   /** Set if the run is that of a workflow function. */
   readonly function?: FunctionState
-  /** The run may have rows of output. They are `inherited` while all are those of the runs that it has replaced. */
+  /**
+   * Set if the run may have rows of output. It is 'inherited' while all of them were written by earlier runs with this
+   * id.
+   */
   hasOutput?: true | 'inherited'
   /** See `ValueOwner`. */
   readonly parentScope?: ValueKey
@@ -287,6 +293,10 @@ export function hasOutcome(run: RunState): boolean {
   return isFinished(run.status) || hasResult(run)
 }
 
+/**
+ * Returns the result of a run that `hasResult`. A function that has returned holds it in `ending` until its last steps
+ * have ended.
+ */
 export function resultOf(run: RunState): unknown {
   const isInEnding = isFunctionRun(run) && functionNodeOf(run).status !== 'completed'
   return isInEnding ? run.function.ending?.value : inputValue(run, run.result)
@@ -323,9 +333,15 @@ export function feedsCommand(run: RunState, node: NodeState): boolean {
 
 /** The nodes that depend on this one, directly or indirectly. */
 export function downstreamOf(run: RunState, origin: number): NodeState[] {
-  const nodes = nodesOf(run)
   const reached = new Set([origin])
-  return nodes.filter(({ spec }, at) => spec.inputs.some((it) => isEdge(it) && reached.has(it.node)) && reached.add(at))
+  const downstream: NodeState[] = []
+  // One pass is enough, because a node comes after its inputs.
+  for (const node of nodesOf(run)) {
+    if (!node.spec.inputs.some((input) => isEdge(input) && reached.has(input.node))) continue
+    reached.add(node.number)
+    downstream.push(node)
+  }
+  return downstream
 }
 
 /** Returns the step that the workflow returns, if it has ended without the value that the result requires. */
@@ -334,6 +350,7 @@ export function missingResultOf({ nodes, result }: RunState): NodeState | null {
   return source !== null && isSettled(source) && !hasValue(source) ? source : null
 }
 
+/** Returns the arguments of a step. The inputs from `w.after` are only awaited, and so are left out. */
 export function inputValues(run: RunState, { spec }: NodeState): unknown[] {
   return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }

@@ -6,6 +6,7 @@ import type { ActionNode, Children, NodeState, SizedValue, WorkerNode } from './
 
 const listeners = processWide('nodeListeners', createObjectTags<{ onChange(node: NodeState): void }>())
 
+/** Makes `touch` report the changes of a node to its run's `NodeIndex`. */
 export function watchNode(node: NodeState, listener: { onChange(node: NodeState): void }): void {
   listeners.add(node, listener)
 }
@@ -63,15 +64,23 @@ export function hasCompensation(node: NodeState): boolean {
   return isActionNode(node) && node.isCompensated === true
 }
 
+/** Whether a step has ended successfully, so that the steps after it can use its value. */
 export function hasValue({ status }: NodeState): boolean {
   return status === 'completed' || status === 'triggered'
 }
 
+/** Whether a node stores a value. Unlike `hasValue`, this is true for a signal that was sent before the run needs it. */
+export function holdsValue({ bytes }: NodeState): boolean {
+  return bytes > 0
+}
+
+/** Whether a step has ended. A stuck one has not, because an operator can still repair it. */
 export function isSettled(node: NodeState): boolean {
   if (isInDoubt(node)) return false
   return hasValue(node) || node.status === 'skipped' || node.status === 'failed' || node.status === 'cancelled'
 }
 
+/** Whether this is a step of `ctx.transaction` that may or may not have committed. */
 export function isInDoubt(node: NodeState | undefined): boolean {
   return node?.kind === 'transaction' && node.isInDoubt
 }
@@ -85,10 +94,14 @@ export function isRunningTask({ status, spec }: NodeState): boolean {
   return status === 'running' && spec.type === 'task'
 }
 
+/**
+ * An *inline* step is one of `ctx.step` or `ctx.transaction`. It runs on the worker that runs its workflow function.
+ */
 export function isRunningInline({ status, spec }: NodeState): boolean {
   return status === 'running' && spec.type === 'step'
 }
 
+/** Whether a handler is still running long after its attempt has failed. */
 export function isOverdue(node: NodeState): boolean {
   return runsOnWorker(node) && node.overdueOn !== undefined
 }

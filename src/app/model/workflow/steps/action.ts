@@ -1,4 +1,7 @@
-/** The transitions that all steps which do work share. */
+/**
+ * The transitions that all *actions* share. An action is a step that does work, and so can fail and be compensated: a
+ * task, an inline step, a command, a child or a map.
+ */
 
 import { graphStepCauseOf } from '../state/causes.js'
 import {
@@ -91,6 +94,7 @@ export const actionEvents = {
   },
 }
 
+/** Starts a step whose inputs are ready, or lets it wait for its permits if it has limits. */
 export function startAction(run: RunState, node: ActionNode, at: number): void {
   if (run.function === undefined) node.cause ??= graphStepCauseOf(run, node)
   if (node.spec.limits === undefined) beginAttempt(run, node, at)
@@ -101,6 +105,7 @@ export function startAction(run: RunState, node: ActionNode, at: number): void {
   else node.crashes = 0
 }
 
+/** Marks a step as running. Its job or message follows from that status. */
 export function beginAttempt(run: RunState, node: ActionNode, at: number): void {
   setStatus(node, 'running', at)
   node.startedAt ??= at
@@ -132,6 +137,7 @@ function hasLeftRun(run: RunState, node: NodeState): boolean {
   return node.kind !== 'command' || node.isSent
 }
 
+/** A worker repeats its report if the reply is lost. With the id, that repeat is not mistaken for a second success. */
 export function rememberResult(node: ActionNode, { resultId }: AttemptInfo): void {
   if (resultId !== undefined) node.resultIds = [...(node.resultIds ?? []), resultId].slice(-RESULT_IDS_MAX)
 }

@@ -1,4 +1,8 @@
-/** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
+/**
+ * The bookkeeping of the steps that start child runs. A map starts one child for each *item* of a list, and a `child`
+ * step is treated as a map with the single item 0. A list can be long, so the operations that run for each child do not
+ * visit all items.
+ */
 
 import { encode } from '../../entity/values.js'
 import { CHILD_ID_PREFIX, CHILDREN_MAX } from '../graphs/graph.js'
@@ -22,9 +26,15 @@ const ID_LENGTHS = { parent: 12, step: 16 }
 
 /** A result that has been checked against the run's size limit. */
 export interface ChildResult extends SizedValue {
-  /** Set if the result ends the step: it is that of a single child. */
+  /**
+   * The status in which this result leaves a `child` step. It is missing for an item of a map, which does not end its
+   * step.
+   */
   readonly ends?: 'completed' | 'skipped'
-  /** Set if the results of a map no longer fit into a message with this one. */
+  /**
+   * Set if, with this result, those of a map no longer fit into a message, and so must be stored apart in
+   * `ResultPage`s.
+   */
   readonly needsPages?: true
 }
 
@@ -38,6 +48,7 @@ export function generatedChildId(run: RunState, node: number, [item, attempt]: C
   return `${childIdPrefixOf(run)}${step}.${item}`
 }
 
+/** Returns the id that the workflow's code has chosen for a child, or else the generated one. */
 export function childId(run: RunState, node: number, child: Child): string {
   return run.nodes[node]?.spec.childId ?? generatedChildId(run, node, child)
 }
@@ -77,7 +88,10 @@ export function nextItem(run: RunState, node: ChildrenNode): number | null {
   const { open, failed, next, total } = node.children
   if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
   if (open.length >= (node.spec.concurrency ?? 1)) return null
-  return failed[0]?.[0] ?? (next < total ? next : null)
+  // The items that are being retried go first.
+  const [retriedItem] = failed[0] ?? []
+  if (retriedItem !== undefined) return retriedItem
+  return next < total ? next : null
 }
 
 export function childInput(run: RunState, node: ChildrenNode, item: number): unknown {
@@ -88,7 +102,11 @@ export function childInput(run: RunState, node: ChildrenNode, item: number): unk
 export function openChild(run: RunState, node: ChildrenNode, item: number): void {
   const children = node.children
   children.open.push([item, node.jobNumber])
-  if (item < children.next) return void children.failed.shift()
+  const isRetry = item < children.next
+  if (isRetry) {
+    children.failed.shift()
+    return
+  }
   children.next++
   if (collectsResults(node)) children.results.push(undefined)
   skipUncompletedItems(run, node)
@@ -99,10 +117,9 @@ export function closeChild(children: Children, item: number): Child {
   children.toStop = children.toStop.filter(([each]) => each !== item)
   if (children.toRetry) children.toRetry = children.toRetry.filter(([each]) => each !== item)
   forgetStuck(children, (each) => each === item)
-  return children.open.splice(
-    children.open.findIndex(([each]) => each === item),
-    1,
-  )[0]!
+  const position = children.open.findIndex(([each]) => each === item)
+  const [child] = children.open.splice(position, 1)
+  return child!
 }
 
 /** Drops the reports of the stuck children whose items match. */
@@ -112,10 +129,18 @@ export function forgetStuck(children: Children, matches: (item: number) => boole
   if (children.stuck.length === 0) delete children.stuck
 }
 
-/** Remembers the first child of an item that has left effects behind. */
+/**
+ * Remembers the first child of an item that has left effects behind. Later children of the item reuse its idempotency
+ * keys.
+ */
 export function keepKeyOrigin(children: Children, item: number, origin: KeyOrigin): void {
   children.keyOrigins ??= []
   if (children.keyOrigins.every(([each]) => each !== item)) children.keyOrigins.push([item, origin])
+}
+
+export function keyOriginOf({ keyOrigins }: Children, item: number): KeyOrigin | undefined {
+  const [, origin] = keyOrigins?.find(([each]) => each === item) ?? []
+  return origin
 }
 
 export function storeResult(node: ChildrenNode, item: number, result: ChildResult, at: number): void {
@@ -154,6 +179,8 @@ export function advanceChildren(run: RunState, node: ChildrenNode, at: number): 
     node.failures++
     setStatus(node, 'stuck', at)
   } else if (isExhausted && deferred?.length) {
+    // A compensating map has come to the items whose outcome is unknown. It queues them like failed ones, which it
+    // starts at once if `onUnknown` says so, and otherwise after an operator's retry.
     if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
     for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
   } else if (isExhausted) {
@@ -183,7 +210,8 @@ export function finishChildren(node: ChildrenNode, result: ChildResult, at: numb
 
 function collectedResults(node: ChildrenNode): SizedValue {
   const { results, bytes, lastPage, largeBytes, total } = node.children
-  if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }
+  // A size of 0 would mean that the node has no value, but a map of no items has one.
+  if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: Math.max(bytes, 1) }
   const value: LargeValue = { $largeValue: { key: [...lastPage], bytes: largeBytes!, length: total, isPaged: true } }
   return { value, bytes: encode(value).length }
 }

@@ -32,7 +32,10 @@ export function compensationsOf(run: RunState): ActionNode[] {
   return compensations.sort(byCompensationOrder)
 }
 
-/** A task is told the outcome and decides for itself. Other compensations cannot, so the run decides for them. */
+/**
+ * Decides whether a compensation runs, is skipped, or waits for an operator. A task always runs, because it is told the
+ * outcome of its step and decides for itself. Other compensations cannot, so the run decides for them.
+ */
 export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait' {
   const { spec, jobNumber, awaitsDecision } = node
   const step = undoneBy(run, node)
@@ -78,7 +81,10 @@ function isDecided({ status, startedAt }: ActionNode): boolean {
   return startedAt !== undefined || status === 'skipped'
 }
 
-/** Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. */
+/**
+ * Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. For
+ * example, a charge and its refund take the same amount, and an operator overrides it after the charge.
+ */
 export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionNode | undefined {
   const before = nodeAt(run, source).value
   const takesValue = ({ spec }: ActionNode) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
@@ -100,13 +106,12 @@ export function isUndone(run: RunState): boolean {
 
 /** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
 export function stepsNotUndone(run: RunState): ActionNode[] {
-  const compensated = new Set(actionsOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
+  const completed = actionsOf(run).filter(({ status }) => status === 'completed')
+  const compensated = new Set(completed.flatMap(({ spec }) => spec.compensates ?? []))
   return actionsOf(run).filter((node) => {
-    if (isFunctionNode(run, node)) return false
-    const hasRun = node.spec.compensates === undefined && node.startedAt !== undefined
+    if (isFunctionNode(run, node) || node.spec.compensates !== undefined) return false
+    if (node.startedAt === undefined || compensated.has(node.number)) return false
     // A run that is terminated does not wait for the outcomes of its steps.
-    return (
-      hasRun && !compensated.has(node.number) && (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
-    )
+    return run.status === 'terminated' || outcomeOf(node).status !== 'failed'
   })
 }

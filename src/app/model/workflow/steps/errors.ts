@@ -9,7 +9,9 @@ import { indexOf } from '../state/node-index.js'
 import { type RunState, undoneBy } from '../state/run.js'
 import { setStatus, touch } from '../state/status.js'
 
+/** The messages of all steps share this many characters equally. */
 const ERRORS_LENGTH_MAX = 30_000
+/** Whole failures, with their stacks and fields, are kept until together they take this much. */
 const FAILURES_BYTES_MAX = 32 * 1024
 
 export interface AttemptFailure {
@@ -35,6 +37,7 @@ export function recordError(run: RunState, node: ActionNode, { error, failure, i
   if (failure !== undefined && hasRoomFor(run, failure)) node.failure = failure
   // The steps after a catch may branch on the name or the code.
   else if (failure !== undefined && isCaught(run, node)) node.failure = shrinkFailure(failure, steps)
+  // A function must receive the whole error, however many other steps have failed.
   const isForFunction = run.function !== undefined && isFunctionStep(node) && node.status !== 'retrying'
   if (failure !== undefined && node.failure?.isTruncated && isForFunction) node.wholeFailure = failure
   touch(node)
@@ -42,11 +45,11 @@ export function recordError(run: RunState, node: ActionNode, { error, failure, i
 
 function hasRoomFor(run: RunState, failure: TaskFailure): boolean {
   let bytes = encode(failure).length
-  const firstExcess = indexOf(run).find('withFailure', (other) => {
+  for (const other of indexOf(run).members('withFailure')) {
+    if (bytes > FAILURES_BYTES_MAX) return false
     bytes += encode([other.failure]).length
-    return bytes > FAILURES_BYTES_MAX
-  })
-  return firstExcess === undefined && bytes <= FAILURES_BYTES_MAX
+  }
+  return bytes <= FAILURES_BYTES_MAX
 }
 
 /** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
@@ -68,6 +71,7 @@ export function stepErrorOf({ name, error, failure, wholeFailure }: ActionNode):
   return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
 }
 
+/** Whether the failure of a step goes to the workflow's own code, instead of making the run stuck or failing it. */
 export function isCaught(run: RunState, node: NodeState): boolean {
   // The function decides once it has received the failure.
   if (run.function !== undefined) return node.number !== FUNCTION_NODE

@@ -66,6 +66,7 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
   state.wakeups++
 }
 
+/** Makes a failure final, so that the function receives it instead of waiting for a repair. */
 function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
   // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
   if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
@@ -94,7 +95,10 @@ export function closeStep(run: FunctionRun, node: NodeState, delivery: 'delivere
 /** Asks a step to end. It stops like the steps of a stopping run, and the function receives its outcome as usual. */
 export function cancelStep(run: FunctionRun, node: NodeState, reason: CancelReason): void {
   if (node.cancelReason !== undefined) return
-  if (isSettled(node)) return reason === 'race' ? warnIfSucceeded(run, node) : undefined
+  if (isSettled(node)) {
+    if (reason === 'race') warnIfSucceeded(run, node)
+    return
+  }
   node.cancelReason = reason
   stopChildren(node)
   run.function.wakeups++

@@ -1,4 +1,4 @@
-/** The transitions of steps that run on workers. jobs.ts turns the reports of workers into these events. */
+/** The transitions of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events. */
 
 import { FUNCTION_NODE, type SizedValue, type WorkerNode } from '../state/node.js'
 import { setMayHaveStarted } from '../state/permit-state.js'

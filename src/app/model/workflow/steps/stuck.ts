@@ -21,6 +21,18 @@ const ERROR_LENGTH_MAX = 500
 /** A run with several problems reports the one whose repair comes first here. */
 const REPAIRS = ['retry', 'decision', 'host'] as const
 
+/** A `StuckChild` with names for its elements. */
+interface ChildReport extends Omit<StuckReport, 'cause'> {
+  readonly item: number
+  /** Missing if the run already stores `CAUSES_MAX` others. */
+  readonly cause: StuckCause | undefined
+}
+
+function reportsOf(node: NodeState): ChildReport[] {
+  const stored = childrenOf(node)?.stuck ?? []
+  return stored.map(([item, repair, phase, cause]) => ({ item, repair, phase, cause }))
+}
+
 /** Returns the status of a run that has not finished. */
 export function openStatusOf(run: RunState): 'stuck' | 'running' {
   return indexOf(run).find('mayNeedRepair', (node) => repairOf(run, node) !== null) ? 'stuck' : 'running'
@@ -30,7 +42,7 @@ export function openStatusOf(run: RunState): 'stuck' | 'running' {
 export function isStuckUndoing(node: NodeState): boolean {
   const children = childrenOf(node)
   if (node.status !== 'running' || children?.stuck === undefined) return false
-  return children.stuck.length === children.open.length && children.stuck.every(([, , phase]) => phase === 'undoing')
+  return children.stuck.length === children.open.length && reportsOf(node).every(({ phase }) => phase === 'undoing')
 }
 
 /** Returns the steps that a stopping run waits for before it compensates. */
@@ -39,14 +51,14 @@ export function forwardSteps(run: RunState): NodeState[] {
 }
 
 /** Returns the stuck children of a step, except those that the step's cancellation has yet to reach. */
-export function stuckChildren(run: RunState, node: NodeState): readonly StuckChild[] {
-  const stuck = node.status === 'running' ? (childrenOf(node)?.stuck ?? []) : []
-  return isStopping(run, node) ? stuck.filter(([, , phase]) => phase !== 'working') : stuck
+export function stuckChildren(run: RunState, node: NodeState): readonly ChildReport[] {
+  const stuck = node.status === 'running' ? reportsOf(node) : []
+  return isStopping(run, node) ? stuck.filter(({ phase }) => phase !== 'working') : stuck
 }
 
 /** Returns the items of the stuck children that a retry would help. */
 export function retryableItems(run: RunState, node: NodeState): number[] {
-  return stuckChildren(run, node).flatMap(([item, repair]) => (repair === 'retry' ? [item] : []))
+  return stuckChildren(run, node).flatMap(({ item, repair }) => (repair === 'retry' ? [item] : []))
 }
 
 /** Stores the last report of an open child. Null says that the child is not stuck. */
@@ -57,8 +69,8 @@ export function storeReport(run: RunState, node: ChildrenNode, item: number, rep
   const { repair, phase, cause } = report
   const causes = indexOf(run)
     .members('mayNeedRepair')
-    .flatMap((each) => childrenOf(each)?.stuck ?? [])
-    .filter((child) => child[3] !== undefined)
+    .flatMap(reportsOf)
+    .filter((each) => each.cause !== undefined)
   const child: StuckChild = causes.length < CAUSES_MAX ? [item, repair, phase, cause] : [item, repair, phase]
   children.stuck = [...(children.stuck ?? []), child]
 }
@@ -80,7 +92,7 @@ export function stuckReportOf(runName: string, run: RunState): StuckReport | nul
 export function descendantCauseOf(run: RunState, node: NodeState): StuckCause | undefined {
   const child = mostUrgent(stuckChildren(run, node))
   if (child === undefined) return undefined
-  const [item, , , cause] = child
+  const { item, cause } = child
   if (cause !== undefined) return cause
   const open = asKind('children', node).children.open.find(([each]) => each === item)!
   return { workflow: node.spec.target, id: childId(run, node.number, open) }
@@ -90,19 +102,21 @@ export function describeCause({ workflow, id, step, error }: StuckCause): string
   return `the run ${workflow}/${id} is stuck${step === undefined ? '' : ` at ${step}: ${error}`}`
 }
 
+/** Returns what would let a step go on, or null if it needs no help. */
 function repairOf(run: RunState, node: ActionNode): StuckReport['repair'] | null {
   if (node.status === 'stuck' && !isInDoubt(node)) return isSafeToRetry(node) ? 'retry' : 'decision'
   if (isOverdue(node)) return 'decision'
   const child = mostUrgent(stuckChildren(run, node))
-  if (child !== undefined) return child[1]
+  if (child !== undefined) return child.repair
   return node.hasNoWorker || isRefused(node) ? 'host' : null
 }
 
-function mostUrgent(children: readonly StuckChild[]): StuckChild | undefined {
+/** Picks a child whose repair comes first in `REPAIRS`, and if possible one whose cause is known. */
+function mostUrgent(children: readonly ChildReport[]): ChildReport | undefined {
   if (children.length === 0) return undefined
-  const urgent = REPAIRS.find((each) => children.some(([, repair]) => repair === each))
-  const candidates = children.filter(([, repair]) => repair === urgent)
-  return candidates.find(([, , , cause]) => cause !== undefined) ?? candidates[0]
+  const urgent = REPAIRS.find((each) => children.some(({ repair }) => repair === each))
+  const candidates = children.filter(({ repair }) => repair === urgent)
+  return candidates.find(({ cause }) => cause !== undefined) ?? candidates[0]
 }
 
 function phaseOf(run: RunState): StuckReport['phase'] {

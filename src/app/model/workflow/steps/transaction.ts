@@ -1,4 +1,8 @@
-/** The transitions that transaction steps have besides those of jobs. See effects/intents.ts. */
+/**
+ * The transitions that the steps of `ctx.transaction` have besides those of jobs. From the start of an attempt, such a
+ * step is *in doubt*, until the run knows whether it has committed. effects/intents.ts explains how it finds out.
+ */
+
 import type { TransactionNode } from '../state/node.js'
 
 export const transactionEvents = {
@@ -9,7 +13,10 @@ export const transactionEvents = {
   },
 }
 
-/** A step that is not in doubt has written nothing, so it is being completed by an operator. */
+/**
+ * Completes a step. If it was in doubt, its transaction has committed. Otherwise it has written nothing, and an
+ * operator is completing it, so its effect is unknown.
+ */
 export function completeTransaction(node: TransactionNode): void {
   if (node.isInDoubt) delete node.isUncertain
   else node.isUncertain = true

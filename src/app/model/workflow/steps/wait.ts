@@ -3,7 +3,7 @@
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from '../state/node.js'
 import { downstreamOf, type RunState, reopen } from '../state/run.js'
-import { runsOnWorker, setStatus } from '../state/status.js'
+import { holdsValue, runsOnWorker, setStatus } from '../state/status.js'
 import { type NodeEvent, resetAction } from './action.js'
 
 export const waitEvents = {
@@ -30,7 +30,7 @@ export const waitEvents = {
 export function advanceWait(node: WaitNode, at: number): void {
   node.startedAt ??= at
   if (node.dueAt !== null || node.expiredAt !== undefined) return
-  if (node.bytes > 0) setStatus(node, 'triggered', at)
+  if (holdsValue(node)) setStatus(node, 'triggered', at)
   else if (node.spec.ms !== undefined) node.dueAt = dueTimeOf(node.spec, at)
 }
 
@@ -39,6 +39,7 @@ export function expireWait(node: WaitNode, at: number): void {
   setStatus(node, node.spec.type === 'timer' ? 'triggered' : 'skipped', at)
 }
 
+/** Makes a node as if it had never started, so that it gets new idempotency keys and children. */
 function forgetExecution(node: NodeState, at: number): void {
   delete node.startedAt
   if (node.kind === 'wait') return setStatus(node, 'pending', at, NO_VALUE)

@@ -1,3 +1,5 @@
+/** Decides whether a run may be deleted. Other runs and entities can still depend on it after it has ended. */
+
 import type { EntityMachine } from '../../entity/machine.js'
 import { indexOf } from '../state/node-index.js'
 import { isFinished, type RunEntityState } from '../state/run.js'

@@ -1,4 +1,7 @@
-/** Answers the requests that wait for a function: for the answer to an update, or for a published value. */
+/**
+ * Answers the requests that wait for a workflow function: for the answer to an update, or for a value of `ctx.publish`.
+ * The host asks again after each commit, for as long as the outcome is null.
+ */
 
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
 import { rejection } from '../reducers/context.js'
@@ -46,6 +49,10 @@ export function publishedOutcome(
     : { reply: { value, version, isFinal, startedAt: run.startedAt } satisfies PublishedReply }
 }
 
+/**
+ * Whether the function has yet to take its first turn, or to receive a signal that came by `sinceMs`. A caller that
+ * sends a signal and then reads a published value must see what the function has made of that signal.
+ */
 function isBehind(run: FunctionRun, sinceMs: number): boolean {
   if (functionNodeOf(run).status !== 'running' || isBroken(run)) return false
   // A function that keeps continuing as new would otherwise never count as started.

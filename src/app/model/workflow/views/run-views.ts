@@ -6,12 +6,13 @@ import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from '../api/types.js'
 import { isEdge } from '../graphs/graph.js'
 import { rejection, runNotFound } from '../reducers/context.js'
-import { isOutputEvent } from '../reducers/output-events.js'
-import { isPermitBookkeeping } from '../reducers/permit-reducers.js'
+import { isOutputEvent, type outputReducers } from '../reducers/output-events.js'
+import { isPermitBookkeeping, type PermitBookkeeping } from '../reducers/permit-reducers.js'
 import { reducers } from '../reducers/reducers.js'
 import type { StuckReport } from '../state/child-protocol.js'
 import type { ActionNode, Child, ChildrenNode, NodeState, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
+import { WHOLE_RUN } from '../state/permit-index.js'
 import { awaitedLimitOf } from '../state/permit-state.js'
 import {
   asFunctionRun,
@@ -28,7 +29,15 @@ import {
   stopOf,
   undoneBy,
 } from '../state/run.js'
-import { isActionNode, isInDoubt, isOverdue, isRefused, retryWarningOf, runsOnWorker } from '../state/status.js'
+import {
+  holdsValue,
+  isActionNode,
+  isInDoubt,
+  isOverdue,
+  isRefused,
+  retryWarningOf,
+  runsOnWorker,
+} from '../state/status.js'
 import { problemOf } from '../state/step-problems.js'
 import { childId, uncertainItemsToUndo, undoneMapOf } from '../steps/children.js'
 import { descendantCauseOf, describeCause, stuckChildren, stuckReportOf } from '../steps/stuck.js'
@@ -100,7 +109,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       deadline,
       labels: run.labels,
       priority: run.priority,
-      waitingFor: awaitedLimitOf(run, undefined),
+      waitingFor: awaitedLimitOf(run, WHOLE_RUN),
       round: run.function?.round,
       unreadSignals: run.function?.signals.map(({ name, value }) => ({ name, value })),
       warnings: warnings.length > 0 ? warnings : undefined,
@@ -134,11 +143,12 @@ export function nodeOf(run: RunState, node: NodeState): GraphNode {
   }
 }
 
-function waitFieldsOf({ spec, status, bytes }: WaitNode): Partial<GraphNode> {
+function waitFieldsOf(node: WaitNode): Partial<GraphNode> {
+  const { spec, status } = node
   return omitUndefined({
     question: spec.question,
     isUpdate: spec.isUpdate,
-    isScheduled: (status === 'pending' && bytes > 0) || undefined,
+    isScheduled: (status === 'pending' && holdsValue(node)) || undefined,
   })
 }
 
@@ -181,7 +191,7 @@ function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
   const { total, completed, open, failed, lastCompleted } = children
   const idOf = (child: Child) => childId(run, node.number, child)
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
-  const stuckItems = new Set(stuckChildren(run, node).map(([item]) => item))
+  const stuckItems = new Set(stuckChildren(run, node).map(({ item }) => item))
   return {
     workflow: spec.target,
     total: undoesMap ? undoneMapOf(run, node).completed + uncertainItemsToUndo(run, node).length : total,
@@ -196,6 +206,25 @@ function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
 /** `valueRow` says where in the journal the event's value is. */
 export type StoredHistoryEvent = HistoryEvent & {
   readonly valueRow?: { readonly round: number; readonly node: number }
+}
+
+/** These events only keep track of messages, of a function's job, and of where values are stored. */
+const BOOKKEEPING_EVENTS = [
+  'replaced',
+  'stuckReported',
+  'childrenRetried',
+  'jobReported',
+  'jobEnded',
+  'spilled',
+  'failureSpilled',
+  'intentChanged',
+] as const
+
+/** The events that the history leaves out. */
+type Bookkeeping = (typeof BOOKKEEPING_EVENTS)[number] | PermitBookkeeping | keyof typeof outputReducers
+
+function isBookkeeping(type: string): type is Bookkeeping {
+  return BOOKKEEPING_EVENTS.some((each) => each === type) || isPermitBookkeeping(type) || isOutputEvent(type)
 }
 
 /** Yields the history events of one commit, and applies the commit to `state` while doing so. */
@@ -221,15 +250,12 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
     const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
     const node = event.node === undefined ? undefined : state.run?.nodes[event.node]
-    const attempt =
-      event.host === undefined || !isActionNode(node) || type === 'discarded' ? undefined : node.failures + 1
-    ;(reducers[type] as Handler)(state, data)
-    if (type === 'replaced') continue
-    // These events only keep track of messages.
-    if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
-    // These only keep track of a function's job, and of where its values are stored.
-    if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled' || type === 'failureSpilled') continue
-    if (isOutputEvent(type) || type === 'intentChanged') continue
+    // A discarded result comes from an earlier attempt, whose number the run no longer knows.
+    const isOfCurrentAttempt = event.host !== undefined && type !== 'discarded'
+    const attempt = isOfCurrentAttempt && isActionNode(node) ? node.failures + 1 : undefined
+    const reducer = reducers[type] as Handler
+    reducer(state, data)
+    if (isBookkeeping(type)) continue
     const run = startedRun(state)
     const changed = nodesOf(run).filter((each) => {
       // A function is suspended and woken all the time, whereas its graph shows it as running throughout.

@@ -4,6 +4,7 @@ import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { failWaiters } from '../../../model/workflow/effects/permits.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { indexOf } from '../../../model/workflow/state/node-index.js'
+import { WHOLE_RUN } from '../../../model/workflow/state/permit-index.js'
 import { awaitedLimitsOf, heldLimitsOf, isWaiter } from '../../../model/workflow/state/permit-state.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
 import { coalesced, every } from '../../base/timing.js'
@@ -95,7 +96,7 @@ export class DeadlockDetector {
 /** Every deadlock has such a wait, because the limits of one step or run are acquired in a fixed order. */
 function hasNestedWait(run: RunState): boolean {
   if (!run.permits?.length) return false
-  if (isWaiter(run, undefined)) return run.ancestorLimits !== undefined
+  if (isWaiter(run, WHOLE_RUN)) return run.ancestorLimits !== undefined
   return heldLimitsOf(run).length > 0 && indexOf(run).size('waitingForPermit') > 0
 }
 

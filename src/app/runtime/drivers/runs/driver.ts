@@ -4,7 +4,6 @@ import type { Outcome } from '../../../model/entity/outcome.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
-import type { RunOptions } from '../../../model/workflow/api/types.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
@@ -251,8 +250,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   /** The server adds the other options of a start, such as labels, and may choose different ones for a retry. */
   essentialArguments({ name, caller }: Call, values: readonly unknown[]): readonly unknown[] {
     if (name !== 'start' || caller !== INTERNAL_CALLER) return values
-    const [input, options] = values
-    return [input, (options as RunOptions | undefined)?.signal]
+    const { input, options } = runCommands.start.parse(values)
+    return [input, typeof options === 'string' ? undefined : options?.signal]
   }
 
   deliversWhilePaused(machine: EntityMachine, messages: readonly PendingMessage[]): boolean {
