@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/workflows/restored-keys/table
   title: one id and input after its retention, and that of 0 other runs
 edits:
-  - file: src/app/model/entity/shard-summary.ts
+  - file: src/app/runtime/drivers/runs/erased-runs.ts
     text: |-
-      generation === this.erasedRuns.generation
+      if (generation === before.generation)
     replacement: |-
-      generation > this.erasedRuns.generation
+      if (generation > before.generation)
