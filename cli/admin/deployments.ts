@@ -61,7 +61,8 @@ export function describeActivation(app: string, { release, manifest, replayed }:
   const tasks = manifest.tasks.map(({ id }) => id.replace(/\(\)(?=@\d+$)/, '').replace(/@1$/, ''))
   const names = new Set([...types, ...tasks])
   const replay = replayed === undefined ? '' : ` (replayed ${replayed.checked} of ${replayed.open} open runs)`
-  return `release ${release} of ${app} is active: ${[...names].join(', ')}${replay}`
+  const exported = names.size === 0 ? '' : `: ${[...names].join(', ')}`
+  return `release ${release} of ${app} is active${exported}${replay}`
 }
 
 export function printWarnings(terminal: Terminal, warnings: readonly string[]): void {

@@ -65,8 +65,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
     // A save takes one process to check the release, and one to host it.
     spares: file === undefined ? 1 : 2,
     debugProxy,
-    nodeEnv: 'development',
-    checksReplay: true,
+    isDevelopment: true,
     maxGraceMs: GRACE_MS,
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),
     logger: {

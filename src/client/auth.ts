@@ -4,6 +4,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { AuthMethod, AuthRequest, AuthResponse } from '../common/protocol/auth.js'
 import type { ClientCore } from './core.js'
+import { sdkObservers } from './observers.js'
 
 /** A change takes a second to reach every node, so these calls ignore a shorter default timeout. */
 const TIMEOUT_MS_MIN = 5_000
@@ -157,6 +158,8 @@ export class AuthClient implements AuthApi {
   async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
     if ('name' in request) expectArgument('the name', request.name, 'a string')
     if (this.#port === null) throw new HoldfastError('FAILED_PRECONDITION', 'a simulated cluster has no users')
+    const refusal = sdkObservers.checkAuthCall?.(name)
+    if (refusal) throw refusal
     return this.#port.call(name, request, Math.max(TIMEOUT_MS_MIN, this.#core.defaultTimeoutMs))
   }
 }

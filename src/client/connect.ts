@@ -72,7 +72,7 @@ export async function connect(
     logger: fromLeveledLogger(options.logger),
     defaultTimeoutMs: parseDuration(timeout),
     newSessionId,
-    onCall: sdkObservers.onCall,
+    checkCall: sdkObservers.checkCall,
   })
   try {
     await core.ready({ timeout, signal })

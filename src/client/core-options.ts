@@ -1,3 +1,4 @@
+import type { HoldfastError } from '../common/base/errors.js'
 import type { SessionId } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock, Logger, Random } from '../common/base/ports.js'
@@ -20,8 +21,8 @@ export interface ClientCoreOptions {
   readonly isShared?: boolean
   /** The timeout of calls that do not specify one. */
   readonly defaultTimeoutMs: number
-  /** Sees each call when it starts. */
-  readonly onCall?: ((body: CallBody) => void) | undefined
+  /** Sees each call before it starts, and returns the error with which to refuse it, or null. */
+  readonly checkCall?: ((body: CallBody) => HoldfastError | null) | undefined
   /** Creates the unique id under which ranges deduplicate this client's retried writes. */
   newSessionId(): SessionId
 }

@@ -446,6 +446,30 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
     })
   })
 
+  describe("the tutorial's app", () => {
+    it('takes the place of the shop, whose user is back to what the Compose file grants', async () => {
+      await operator.run('holdfast app delete shop --yes --timeout 2m')
+      await operator.run('holdfast user delete shop')
+      await operator.run('holdfast role delete shop')
+      await up()
+      expect(await operator.run('holdfast role list')).not.toContain('"$table","orders"')
+    })
+
+    it('deploys without a grant or a warning', async () => {
+      // The tutorial starts from the template `minimal`.
+      cpSync(join(root, 'docs/snippets/tutorial'), machine.path('minimal'), { recursive: true })
+      const steps = new Section('docs/tutorial.md', '9. Deploy it', { '~/shop': '~/minimal' })
+      expect(await operator.run(steps.block('admin deploy'))).not.toContain('warning')
+    })
+
+    it("completes an anonymous customer's order", async () => {
+      const page = await openPage('shop')
+      const order = await page.evaluate(async () => (await fetch('/product/lamp/buy', { method: 'POST' })).json())
+      const ship = () => operator.run(`holdfast workflow signal order/${order} shipped '"TRACK-1"' --wait`)
+      await expect.poll(ship, RARELY).toContain('paid $40, shipped as TRACK-1')
+    })
+  })
+
   describe('in the end', () => {
     it('the daily job has backed up both clusters', () => {
       expect(readFileSync(join(LOGS, 'backup.log'), 'utf8').match(/deleted 0 backups/g)).toHaveLength(2)

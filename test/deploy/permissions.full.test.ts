@@ -61,12 +61,6 @@ describe('an app without a login that uses an undeclared key', () => {
     await fixture.shell(commandIn(await logs()))
     expect(await (await visit('notes', '/')).json()).toBe(1)
   })
-
-  it('is warned of the key in development', async () => {
-    await fixture.shell('holdfast env set notes NODE_ENV=development')
-    await visit('notes', '/')
-    await expect.poll(logs).toContain(`add 'write:["visits",*]' to the permissions of defineApp`)
-  })
 })
 
 it('the next `up` undoes no grant, revocation or assignment of a role', async () => {

@@ -6,7 +6,7 @@ import { Product } from './product.js'
 it('sells the last lamp once, and completes its order despite crashes', async () => {
   const cluster = simulate({ seed: 1 })
   await cluster.run(async () => {
-    await cluster.db.put(['price', 'lamp'], 40)
+    await cluster.db.put(['shop', 'price', 'lamp'], 40)
     const host = await cluster.host({ name: 'shop', entities: [Product], workflows: [order] })
     const shop = await cluster.app({ name: 'shop' })
     const lamp = shop.entity(Product, 'lamp')

@@ -4,4 +4,8 @@ import { Product } from './product.js'
 
 export { order, Product }
 
-export default defineApp({ expose: [expose(Product, { commands: ['buy'], views: ['stock'] })] })
+export default defineApp({
+  authenticate: () => null, // There is no login: every customer is an anonymous visitor.
+  expose: [expose(Product, { commands: ['buy'], views: ['stock'] })],
+  permissions: ['read:["shop",*]'], // The keys that its code uses directly.
+})

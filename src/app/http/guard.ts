@@ -10,13 +10,15 @@ import { credentialsOf } from '../../common/security/http.js'
 import { RejectedError } from '../model/entity/outcome.js'
 import { hash } from '../model/entity/rows.js'
 
-type AuditedTls = ListenerTls & { readonly audit: AuditLog }
+const NO_VISITORS = `${NO_CREDENTIALS}; to serve visitors, give the app an authenticate option, such as authenticate: () => null`
 
-const NO_VISITORS = `${NO_CREDENTIALS}; to serve visitors, give the app an authenticate option`
-
-/** Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. */
+/**
+ * Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. Under `holdfast dev` it has no
+ * TLS, and acts like the guard of a cluster that has no users.
+ */
 export class GatewayGuard {
-  readonly tls: AuditedTls
+  readonly tls: ListenerTls | null
+  readonly #audit: AuditLog
   readonly #admit: Authenticate
   readonly #app: string
   /**
@@ -26,14 +28,15 @@ export class GatewayGuard {
   readonly #isInsecure: boolean
 
   constructor(
-    security: { tls: AuditedTls; admit: Authenticate },
+    security: { tls: ListenerTls | null; admit: Authenticate; audit: AuditLog },
     options: { name: string; authenticate?: unknown },
     { host }: HostPort,
   ) {
     // Accept plain HTTP on loopback, for a local reverse proxy that has a certificate which browsers trust.
-    this.tls = { ...security.tls, allowsPlaintext: isLoopback(host) }
+    this.tls = security.tls && { ...security.tls, allowsPlaintext: isLoopback(host) }
     this.#admit = security.admit
-    this.#isInsecure = security.tls.allowsPlaintext
+    this.#audit = security.audit
+    this.#isInsecure = security.tls?.allowsPlaintext ?? false
     this.#app = options.name
     this.#hasOwnLogins = options.authenticate !== undefined
   }
@@ -81,11 +84,11 @@ export class GatewayGuard {
 
   async identify(request: IncomingMessage): Promise<Principal> {
     const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
-    if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null)
-      return this.#admit(credentials)
+    const hasCredentials = credentials.subject !== null || credentials.authorization !== null
+    if (this.#isInsecure || (hasCredentials && this.tls !== null)) return this.#admit(credentials)
     // The app's `expose` and hooks decide what a visitor may do, as they do without TLS. The host's permissions bound it.
-    if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from, wantsAudit: false }, this.tls.audit)
-    this.tls.audit.logRejection(credentials.from, NO_VISITORS)
+    if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from, wantsAudit: false }, this.#audit)
+    this.#audit.logRejection(credentials.from, NO_VISITORS)
     throw unauthenticated(NO_VISITORS)
   }
 }

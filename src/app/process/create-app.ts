@@ -244,6 +244,8 @@ export async function startApp(
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
     readonly proxyKey: string
+    /** Makes the gateway refuse the visitors that it would refuse with TLS. */
+    readonly isDevelopment: boolean
     readonly runnerFd: number
   },
 ): Promise<StartedApp> {
@@ -258,7 +260,9 @@ export async function startApp(
   const metricsAddress = resolveMetricsAddress(options, hasTls)
   const tracer = options.tracing ? await openTracer(options.name, logger) : undefined
   const monitoring = metricsAddress && (await loadMonitoring())
-  const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
+  // A deployed app is a host even if it has only routes.
+  const isHost = modules.length > 0 || deployment !== undefined
+  const hosts = isHost ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
   const security = await openSecurity(db, {
@@ -271,7 +275,7 @@ export async function startApp(
     monitoring &&
     new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
-  const watchdog = watchdogOptions(db, options)
+  const watchdog = watchdogOptions(db, options, { isHost })
   const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
   const userCode = new ProcessUserCodeRunner(watchdog && { ...watchdog, runnerFd: deployment?.runnerFd }, logger)
   const ports = {
@@ -304,8 +308,8 @@ export async function startApp(
     await userCode.close()
     throw error
   })
-  const guard =
-    security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
+  const isGuarded = security.tls !== null || deployment?.isDevelopment === true
+  const guard = isGuarded && httpAddress !== null ? new GatewayGuard(security, options, httpAddress) : null
   const httpDeps = {
     app,
     pause: pauseFollowerOf(app),
@@ -397,12 +401,16 @@ function resolveListenAddress(options: CreateAppOptions, hasTls: boolean, defaul
   return { host, port, addressOf, advertisedHost }
 }
 
-function watchdogOptions(db: Holdfast, options: CreateAppOptions): WatchdogOptions | null {
+function watchdogOptions(
+  db: Holdfast,
+  options: CreateAppOptions,
+  { isHost }: { isHost: boolean },
+): WatchdogOptions | null {
   const { name, watchdogTimeout = WATCHDOG_MS } = options
   const limitMs = durationMs('watchdogTimeout', watchdogTimeout)
   const modules = listedDefinitions(options)
   const entityTypes = [...definitionsIn(modules).keys()]
-  if (modules.length === 0 || limitMs === 0) return null
+  if (!isHost || limitMs === 0) return null
   const { credentials, addresses } = connectionOf(db)
   // Leave time to record the failure before other hosts give up on this one, and run the same task themselves.
   const handlerLimitMs = Math.ceil((workerTimeouts(options).livenessMs * 2) / 3)

@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../client/types.js'
-import { parseDataPermission } from '../../common/access/grants.js'
+import { isDeclarable } from '../../common/access/grants.js'
 import {
   expectNoExtraArguments,
   expectOptions,
@@ -55,9 +55,12 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    */
   readonly memoryMb?: number | undefined
   /**
-   * The keys that the app's code uses directly, such as `['read:["shop",*]', 'write:["shop",*]']`. This grants nothing:
-   * a deploy fails if the app's user lacks one of them, and prints the command that grants it. `holdfast dev` warns of
-   * keys that are missing here. A table needs both verbs, unless this lists another permission on it.
+   * What the app's code uses besides its own entities, workflows and tables: keys, locks and buckets, as in
+   * `['read:["shop",*]', 'write:["shop",*]']`; other apps, as in `'call:billing/*'`; and `'monitor'` for the cluster's
+   * status. A table needs both verbs, unless this lists another permission on it.
+   *
+   * This grants nothing: a deploy fails if the app's user lacks one of them, and prints the command that grants it. Under
+   * `holdfast dev`, a call that needs more fails with `PERMISSION_DENIED`, and names the permission to add here.
    *
    * @defaultValue the app uses only its entities, workflows and tables
    */
@@ -135,7 +138,7 @@ export function parseConfig(config: AppConfig): {
     onStop,
     ...http
   } = config
-  permissions.forEach(expectDataPermission)
+  permissions.forEach(expectDeclarable)
   expectFetchOption(http.fetch)
   expectOrigins(http)
   expectClientLimits(http.clientLimits ?? {})
@@ -147,8 +150,9 @@ export function parseConfig(config: AppConfig): {
   return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, permissions, migrate, onStop }
 }
 
-function expectDataPermission(text: string): void {
-  if (parseDataPermission(text) !== null) return
-  const expected = 'read: or write: with keys such as cart/* or ["shop",*], which must not include the rows of apps'
+function expectDeclarable(text: string): void {
+  if (isDeclarable(text)) return
+  const keys = 'read: or write: with keys such as cart/* or ["shop",*], which must not include the rows of apps'
+  const expected = `${keys}; call:, view:, inspect: or repair: with APP/TYPE or APP/*; or monitor`
   throw invalidArgument('a permission of the app', text, expected)
 }

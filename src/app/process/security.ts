@@ -49,6 +49,7 @@ export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure,
   const audit = new AuditLog(logger, realClock)
   const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   return {
+    audit,
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     admit: authenticator({
       allowsUnauthenticated: insecure,

@@ -75,7 +75,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #discovery: NodeDiscovery
   readonly #routes = new RouteCache()
   readonly #links: LinkPool
-  readonly #onCall: ClientCoreOptions['onCall']
+  readonly #checkCall: ClientCoreOptions['checkCall']
   #unflushed: NodeLink[] = []
   readonly #unblocked: Call[] = []
   #lastHello: ServerHello | null = null
@@ -85,7 +85,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     const { clock, connector, defaultTimeoutMs, endpoints, limits, logger = silentLogger, random } = options
     assert(endpoints.length > 0, 'a client has an endpoint')
     this.#limits = limits
-    this.#onCall = options.onCall
+    this.#checkCall = options.checkCall
     this.#attemptTimeoutMs = 2 * limits.electionTicksMax * limits.tickMs
     this.#clock = clock
     this.#random = random
@@ -147,8 +147,9 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
-    this.#onCall?.(body)
-    this.#calls.start(body, options, completion)
+    const refusal = this.#checkCall?.(body) ?? null
+    if (refusal === null) this.#calls.start(body, options, completion)
+    else completion.reject(refusal)
   }
 
   notify(body: CallBody): void {

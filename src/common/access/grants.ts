@@ -8,7 +8,7 @@ import { contains, overlaps } from '../base/span.js'
 import { type KeyPermission, type KeyVerb, parseKeyPermission } from './permissions.js'
 
 const KEY_LENGTH_MAX = 200
-const KEY_DENIAL = /^the user \S+ lacks the permission (read|write) on /
+const KEY_DENIAL = /^the (user \S+|app) lacks the permission (read|write) on /
 
 export function grantCommand(user: string, permissions: readonly string[]): string {
   return `holdfast user grant ${[user, ...permissions].map(quoteForShell).join(' ')}`
@@ -18,9 +18,15 @@ export function grantCommand(user: string, permissions: readonly string[]): stri
  * Parses a permission that a message may tell an operator to grant, or returns null. The internal rows of apps are
  * excluded, because whoever writes them can deploy code. So are characters that could disguise the command.
  */
-export function parseDataPermission(text: string): KeyPermission | null {
+function parseDataPermission(text: string): KeyPermission | null {
   const parsed = /[\p{C}`]/u.test(text) ? null : parseKeyPermission(text)
   return parsed === null || overlaps(parsed.span, APP_ROWS_SPAN) ? null : parsed
+}
+
+/** Whether an app may list a permission in `defineApp`. None of these lets it deploy code, or change users or the cluster. */
+export function isDeclarable(text: string): boolean {
+  const concernsApp = /^(call|view|inspect|repair):\w[\w.-]*\/(\w[\w.-]*|\*)$/.test(text)
+  return concernsApp || text === 'monitor' || parseDataPermission(text) !== null
 }
 
 /** Returns the permission on a key and its siblings, such as `read:["cart",*]`, or null if there is no safe one. */
@@ -54,7 +60,7 @@ export function keyDenial(denied: {
   return new HoldfastError('PERMISSION_DENIED', message)
 }
 
-/** Recognizes a `keyDenial` at the client, which receives only its code and message. */
+/** Recognizes a `keyDenial` at the client, which receives only its code and message, and its twin in development. */
 export function isKeyDenial(error: unknown): boolean {
   return error instanceof HoldfastError && error.code === 'PERMISSION_DENIED' && KEY_DENIAL.test(error.message)
 }

@@ -20,8 +20,6 @@ export interface Baseline {
 export function incompatibilities(manifest: Manifest, baseline: Baseline, options: DeployOptions): string[] {
   const outdated = outdatedReleaseProblem(manifest.libraryVersion)
   if (outdated !== null) return [outdated]
-  if (manifest.types.length + manifest.tasks.length === 0)
-    return ['it exports no function, workflow, task, entity or consumer; export them from the deployed file']
   const { registered, active } = baseline
   const { drop = [] } = options
   const omitted = (active?.types.map(({ type }) => type) ?? [...registered.keys()])

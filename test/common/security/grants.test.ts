@@ -19,7 +19,7 @@ it.each<[KeyInput, string | null]>([
   expect(suggestPermission('read', encodeKey(key))).toBe(permission)
 })
 
-it.each(['admin', 'deploy:shop', 'write:*', 'write:[["$app",*]]', 'read:', 'read:a\nb'])(
+it.each(['admin', 'operate', 'host:shop', 'deploy:shop', 'write:*', 'write:[["$app",*]]', 'read:', 'read:a\nb'])(
   'a release cannot ask for %j',
   (permission) => {
     expect(() => defineApp({ permissions: [permission] })).toThrow('a permission of the app')

@@ -12,7 +12,7 @@ const FILES = {
 import { defineApp, expose } from 'holdfast/app'
 import { Counter } from './counter'
 export { Counter }
-export default defineApp({ expose: [expose(Counter, { views: ['count'] })] })`,
+export default defineApp({ authenticate: () => null, expose: [expose(Counter, { views: ['count'] })] })`,
 
   'src/lib/index.ts': `
 import { connect } from 'holdfast/browser'

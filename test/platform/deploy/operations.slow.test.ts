@@ -18,7 +18,7 @@ describe('a deploy', () => {
       await platform.deploy(exporting(cart({ version: 2 })))
       const refused = [
         [{ settings: SETTINGS, load: () => JSON.parse('{') }, 'failed to load'],
-        [exporting(), 'exports no function'],
+        [exporting(), 'pass --drop cart'],
         [exporting(task('other', () => {})), 'pass --drop cart'],
         [exporting(graph('cart', () => {})), 'stored as entity, not as workflow'],
         [exporting(cart({ version: 2, shards: 2 })), 'set shards: 1'],

@@ -107,8 +107,8 @@ it('lets a migration outlast the load timeout, and ends it with its deploy', asy
 
 it.each([
   ['production', 'by default', {}, {}],
-  ['development', 'on a runner for development', { nodeEnv: 'development' }, {}],
-  ['staging', 'if the app sets it', { nodeEnv: 'development', spares: 1 }, { NODE_ENV: { value: 'staging' } }],
+  ['development', 'on a runner for development', { isDevelopment: true }, {}],
+  ['staging', 'if the app sets it', { isDevelopment: true, spares: 1 }, { NODE_ENV: { value: 'staging' } }],
 ])('NODE_ENV is %s %s, in a release and in its subprocesses', async (expected, _, options, env) => {
   const source = await sourceOf(`import { execSync } from 'node:child_process'
     throw process.env.NODE_ENV + ' ' + execSync('printf %s "$NODE_ENV"')`)

@@ -18,6 +18,7 @@ import { ChunkEncoder } from '../../runtime/worker/chunk-encoder.js'
 import { encodeProgress } from '../../runtime/worker/heartbeats.js'
 import { appForStep } from '../../runtime/worker/step-app.js'
 import { createApp } from '../create-app.js'
+import { inheritDeclaredPermissions } from '../declared-permissions.js'
 import { importApp } from '../import-app.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
 import {
@@ -84,6 +85,7 @@ async function serve(request: ToSubprocess): Promise<void> {
 
 async function load(request: LoadRequest) {
   setMaskedTexts(request.maskedTexts)
+  inheritDeclaredPermissions()
   const exported = Object.values(await importApp(request.module)).filter(isTask)
   const tasks = new Map(exported.map((task) => [task.id, task]))
   const missing = request.tasks.filter((id) => !tasks.has(id))

@@ -233,7 +233,8 @@ class AppImpl implements App {
   ): Promise<void> {
     const ports = this.#ports
     const router = this.#router
-    if (definitions.size + tasks.size > 0) {
+    // A deployed app that has only routes is a host too, so that deploys and pauses can wait for it.
+    if (definitions.size + tasks.size > 0 || ports.assignment !== undefined) {
       await rejectIncompatibleHosts(ports, router.directory.app)
       await registerApp(ports.db, router.directory.app)
       router.directory.incarnation = await joinIncarnation(ports.db, router.directory.app)

@@ -11,10 +11,11 @@ export interface EnvironmentDeps {
   /** Has a certificate folder for each app. Required with TLS, because hosts never get the runner's credentials. */
   readonly appCerts?: string | undefined
   readonly secretsKey?: SecretsKey | undefined
-  /** The `NODE_ENV` of apps that have no variable of that name. The default is `production`. */
-  readonly nodeEnv?: string | undefined
-  /** See `AppPorts.checksReplay`. */
-  readonly checksReplay?: boolean | undefined
+  /**
+   * Whether this is the runner of `holdfast dev`. Its hosts replay workflow functions eagerly, and refuse by themselves
+   * what a cluster with TLS would refuse.
+   */
+  readonly isDevelopment?: boolean | undefined
 }
 
 /**
@@ -23,10 +24,11 @@ export interface EnvironmentDeps {
  * @throws HoldfastError `FAILED_PRECONDITION` if this runner lacks the app's certificate, or the key to a secret.
  */
 export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource) {
-  const { db, appCerts, secretsKey, nodeEnv = 'production' } = deps
+  const { db, appCerts, secretsKey, isDevelopment } = deps
   const { app } = source
-  const env: Record<string, string> = { NODE_ENV: nodeEnv }
-  if (deps.checksReplay) env.HOLDFAST_CHECK_REPLAY = '1'
+  const env: Record<string, string> = isDevelopment
+    ? { NODE_ENV: 'development', HOLDFAST_CHECK_REPLAY: '1' }
+    : { NODE_ENV: 'production' }
   const secrets: string[] = []
   for (const [name, stored] of Object.entries(source.env)) {
     if ('value' in stored) env[name] = stored.value
@@ -37,6 +39,7 @@ export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource
       secrets.push(env[name])
     }
   }
+  if (isDevelopment) env.HOLDFAST_DEV = '1'
   env.HOLDFAST_APP = app
   env.HOLDFAST_RELEASE = String(source.release)
   env.HOLDFAST_ENDPOINTS = connectionOf(db).addresses().join()

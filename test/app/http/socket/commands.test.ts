@@ -51,7 +51,7 @@ describe('a command over a socket', () => {
       logChange: (_: string, outcome: string, { command }: { command: string }) =>
         audited.push(`${command} ${outcome}`),
     }
-    const guard = new GatewayGuard({ tls: {} as never, admit: null as never }, { name: 'test' }, { host: '', port: 0 })
+    const guard = new GatewayGuard({ tls: {} } as never, { name: 'test' }, { host: '', port: 0 })
     guard.identify = async () => principal as never
     return withSockets({ deps: { guard }, authenticate: undefined }, async (world) => {
       const { client, board } = await world.join()

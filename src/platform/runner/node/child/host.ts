@@ -5,11 +5,11 @@ import { inspect } from 'node:util'
 import { ownTextOf } from '../../../../app/model/entity/outcome.js'
 import { onlyTasks } from '../../../../app/model/workflow/api/task.js'
 import { startApp } from '../../../../app/process/create-app.js'
+import { isUnderDevRunner } from '../../../../app/process/declared-permissions.js'
 import { deployedHostLimits } from '../../../../app/process/host-limits.js'
 import type { HostMetrics } from '../../../../app/runtime/base/metrics.js'
 import { hostLoadOf, stopHostingOf } from '../../../../app/runtime/host/app.js'
 import { connect } from '../../../../client/index.js'
-import { sdkObservers } from '../../../../client/observers.js'
 import { realClock } from '../../../../client/real-ports.js'
 import { AUDIT } from '../../../../common/access/audit.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -23,7 +23,6 @@ import { enableDebugging } from './debugging.js'
 import { HttpTraffic } from './http-traffic.js'
 import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
-import { UndeclaredKeys } from './permissions.js'
 import { loadRelease } from './release.js'
 import { loggedStackOf } from './stack.js'
 
@@ -44,11 +43,9 @@ export async function runHost(
 ): Promise<void> {
   const { tasks, listen, advertise, insecure, env, generation, requestGraceMs } = request
   const inspectorPort = request.isDebugged ? enableDebugging() : null
-  const undeclaredKeys = new UndeclaredKeys((message) => writeRecord('warn', message))
-  if (env.NODE_ENV === 'development') sdkObservers.onCall = (body) => undeclaredKeys.observe(body)
-  const [db, release] = await Promise.all([connect(), loadRelease(request.file)])
-  const { module, settings, http, tracing, permissions, onStop } = release
-  undeclaredKeys.declare(permissions)
+  // The release comes first, because in development it installs the checks of the clients that connect after it.
+  const [release, db] = await Promise.all([loadRelease(request), connect()])
+  const { definitions, settings, http, tracing, onStop } = release
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
   const assignment = new PlanFollower({ db, clock: realClock }, request)
@@ -57,7 +54,7 @@ export async function runHost(
     db,
     {
       name: request.app,
-      ...(tasks === null ? { modules: [module] } : { modules: onlyTasks([module], tasks) }),
+      modules: tasks === null ? definitions : onlyTasks(definitions, tasks),
       ...(servesHttp && { ...http, http: address }),
       listen: address,
       isolatedModule: request.file,
@@ -76,6 +73,7 @@ export async function runHost(
       metrics,
       advertisedHost: advertise,
       proxyKey,
+      isDevelopment: isUnderDevRunner(),
       runnerFd: WATCHDOG_FD,
     },
   )

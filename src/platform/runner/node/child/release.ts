@@ -2,9 +2,10 @@ import { availableParallelism } from 'node:os'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { checkHttpOptions } from '../../../../app/http/service.js'
-import { isRunnable } from '../../../../app/model/entity/definition.js'
+import { definitionOf, definitionsIn, isRunnable } from '../../../../app/model/entity/definition.js'
 import { messageOf } from '../../../../app/model/entity/outcome.js'
 import { observeTaskDefinitions, tasksIn } from '../../../../app/model/workflow/api/task.js'
+import { enforceDeclaredPermissions, isUnderDevRunner } from '../../../../app/process/declared-permissions.js'
 import { isAppConfig, parseConfig } from '../../../../app/process/define-app.js'
 import { importApp } from '../../../../app/process/import-app.js'
 import { openTracer } from '../../../../app/process/monitoring/opentelemetry.js'
@@ -20,23 +21,46 @@ import { expectGranted, readAppUser, withTables } from './permissions.js'
 
 const HEARTBEAT_INTERVAL_MS = 1_000
 const NO_VISITORS =
-  'the app has no authenticate option, so only users of the cluster can call what it exposes; to admit everybody, add authenticate: () => null'
+  'the app has no authenticate option, so visitors get 401 for all that it exposes, and only users of a cluster with TLS are served; to admit everybody, add authenticate: () => null to defineApp'
 
 /** Runs the top-level code of a bundle, and returns its exports and configuration. */
-export async function loadRelease(file: string) {
+export async function loadRelease({ app, file }: { readonly app: string; readonly file: string }) {
   const tables = new Set<string>()
   sdkObservers.onTableDefined = (name) => tables.add(name)
+  const declare = isUnderDevRunner() ? enforceDeclaredPermissions() : null
   const module = await importApp(pathToFileURL(file).href)
-  if (!Object.values(module).some(isRunnable)) {
-    const example = "export const greet = fn('greet', (ctx, name) => …)"
-    throw new HoldfastError('INVALID_ARGUMENT', `the file exports nothing to run; write, for example, ${example}`)
-  }
   const [name = 'default', config = {}] = Object.entries(module).find(([, value]) => isAppConfig(value)) ?? []
   if (name !== 'default') {
     throw new HoldfastError('INVALID_ARGUMENT', `defineApp() is exported as ${name}; make it the default export`)
   }
   const parsed = parseConfig(config as object)
-  return { module, ...parsed, permissions: withTables(parsed.permissions, tables) }
+  const permissions = withTables(parsed.permissions, tables)
+  declare?.([`host:${app}`, ...permissions])
+  const definitions = Object.values(module).filter(isRunnable) as object[]
+  return { module, definitions, ...parsed, permissions }
+}
+
+type Release = Awaited<ReturnType<typeof loadRelease>>
+
+/** Requests for a type that no host runs would only time out. */
+function expectExposedAreExported({ definitions, http }: Release): void {
+  const exported = definitionsIn(definitions)
+  const exposed = (http.expose ?? []).map(({ definition }) => definitionOf(definition).type)
+  const missing = [...new Set(exposed)].filter((type) => !exported.has(type))
+  if (missing.length === 0) return
+  const advice = 'export each definition that you pass to expose() or exposeList(), as in export { Cart }'
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    `the file exposes ${missing.join(', ')} without exporting it, so no host would run it; ${advice}`,
+  )
+}
+
+function expectSomethingToRun({ definitions, http, migrate }: Release): void {
+  const hasOwnCode = [http.fetch, http.assets, migrate].some((option) => option !== undefined)
+  if (hasOwnCode || definitions.length > 0) return
+  const definition = "export a definition, as in export const greet = fn('greet', (ctx, name) => …)"
+  const routes = 'or serve routes or files, as in export default defineApp({ fetch })'
+  throw new HoldfastError('INVALID_ARGUMENT', `the file exports nothing to run; ${definition}, ${routes}`)
 }
 
 /**
@@ -50,29 +74,33 @@ export async function inspectRelease(
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
   const user = await readAppUser(app)
-  const { module, settings, http, tracing, permissions, migrate } = await loadRelease(file)
+  const release = await loadRelease({ app, file })
+  const { module, definitions, settings, http, tracing, permissions, migrate } = release
   // Whatever would keep every host from starting must fail here, because a sleeping app has no earlier host to keep.
   checkHttpOptions(http)
+  expectExposedAreExported(release)
+  expectSomethingToRun(release)
   if (tracing) await openTracer('')
   checkMemory(settings.memoryMb)
   if (user !== null) expectGranted(user, app, permissions)
-  const exported = tasksIn([module])
+  const exported = tasksIn(definitions)
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
   if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
-  if (user !== null && http.expose?.length && http.authenticate === undefined) warnings.push(NO_VISITORS)
-  const manifest = manifestOf([module], settings, warnings, availableParallelism())
+  const refusesVisitors = user !== null || isUnderDevRunner()
+  if (refusesVisitors && http.expose?.length && http.authenticate === undefined) warnings.push(NO_VISITORS)
+  const manifest = manifestOf(definitions, settings, warnings, availableParallelism())
   if (!mayMigrate) {
     const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
-    if (replays === undefined || !hasFunctions([module])) return loaded
+    if (replays === undefined || !hasFunctions(definitions)) return loaded
     send({ kind: 'replaying', ...loaded })
     // A host does not crash either if a function leaves a promise to be rejected.
     process.on('unhandledRejection', () => {})
     return {
       ...loaded,
-      replay: await replayOpenRuns({ db: await connect(), clock: realClock, app }, [module], replays),
+      replay: await replayOpenRuns({ db: await connect(), clock: realClock, app }, definitions, replays),
     }
   }
   if (migrate === undefined) return { manifest }
