@@ -3,6 +3,7 @@ import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { issueCertificates } from '../../cli/admin/cert-folder.js'
+import { generateSecretsKey, SecretsKey } from '../../src/platform/deploy/secrets.js'
 import { startRunnerService } from '../../src/platform/runner/node/service.js'
 import { holdfast } from '../cli/cli-process.js'
 import { TlsFixture } from '../common/security/fixture.js'
@@ -48,6 +49,7 @@ export class ProductionFixture extends TlsFixture {
       insecure: false,
       memoryMb: 8_192,
       spares: 0,
+      secretsKey: new SecretsKey(generateSecretsKey(), 'secrets.key'),
       logger: this.hostLines,
     })
     this.onCleanup(() => runner.close(0))

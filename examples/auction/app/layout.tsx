@@ -1,16 +1,15 @@
-import { headers } from 'next/headers'
 import Link from 'next/link'
 import type { ReactNode } from 'react'
-import { userOf } from '@/backend/login'
 import { Connection } from '@/components/connection'
+import { LoginForm } from '@/components/login'
 import { nameOf, tenantOf } from '@/lib/ids'
-import { deleteAccount } from './actions'
+import { getVisitor } from '@/lib/server'
 import './style.css'
 
 export const metadata = { title: 'Going Once' }
 
 export default async function Layout({ children }: { children: ReactNode }) {
-  const user = userOf(await headers())
+  const visitor = await getVisitor()
   return (
     <html lang="en">
       <body>
@@ -18,16 +17,26 @@ export default async function Layout({ children }: { children: ReactNode }) {
           <Link href="/" className="brand">
             Going Once
           </Link>
-          {user && (
-            <form action={deleteAccount} className="row">
-              <Connection key={user} />
+          {visitor && (
+            <div className="row">
+              <Connection key={visitor.user} />
               <span>
-                <b>{nameOf(user)}</b> at {tenantOf(user)}
+                <b>{nameOf(visitor.user)}</b> at {tenantOf(visitor.user)}
               </span>
-              <button type="submit" className="quiet">
-                Delete my account
-              </button>
-            </form>
+              <a href={visitor.invitation} className="more" title="Copy this link, and send it to a new member">
+                Invitation link
+              </a>
+              <LoginForm route="sign-out" className="row">
+                <button type="submit" className="quiet">
+                  Log out
+                </button>
+              </LoginForm>
+              <LoginForm route="delete-user" className="row">
+                <button type="submit" className="quiet">
+                  Delete my account
+                </button>
+              </LoginForm>
+            </div>
           )}
         </header>
         {children}

@@ -2,15 +2,23 @@ import { defineApp, expose, exposeList } from 'holdfast/app'
 import { z } from 'zod'
 import { tenantOf } from '../lib/ids'
 import { Auction, wordsOf } from './auction'
-import { userOf } from './login'
+import { authenticate, loginRoutes, ORIGINS, readSecret } from './login'
+import { logins } from './login-store'
 
 export { eraseUser } from './erase-user'
 export { payment } from './payment'
 export { Auction }
 
 export default defineApp({
-  authenticate: (request) => userOf(request.headers),
-  publicOrigins: process.env.SITE_ORIGIN?.split(',') ?? ['http://127.0.0.1:3000', 'http://localhost:3000'],
+  async migrate(db) {
+    // Without a secret, the deploy fails here, and not later for each visitor.
+    await readSecret(db)
+    await logins.migrate(db)
+  },
+  permissions: ['read:["auction",*]', 'write:["auction",*]'],
+  authenticate,
+  fetch: loginRoutes,
+  publicOrigins: ORIGINS,
   // The addresses of your reverse proxy and of Next.js. Without them, all visitors share the limits of one address.
   trustedProxies: process.env.TRUSTED_PROXIES?.split(','),
   expose: [

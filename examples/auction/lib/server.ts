@@ -3,11 +3,21 @@ import { type App, createApp } from 'holdfast/app'
 import { preloadView } from 'holdfast/browser'
 import { headers } from 'next/headers'
 import { redirect } from 'next/navigation'
-import { userOf } from '@/backend/login'
+import { cache } from 'react'
+import type { Visitor } from '@/backend/login'
 import { client } from './client'
 
+/** Asks the backend whose session this is, once for each request. */
+export const getVisitor = cache(async (): Promise<Visitor> => {
+  const { url, headers } = await asVisitor()
+  const forwarded = [...headers].filter(([name]) => ['cookie', 'x-forwarded-for'].includes(name))
+  const response = await fetch(`${url}/api/me`, { headers: forwarded, cache: 'no-store' })
+  if (!response.ok) throw new Error(`the backend answered ${response.status}: ${await response.text()}`)
+  return response.json()
+})
+
 export async function requireUser(): Promise<string> {
-  return userOf(await headers()) ?? redirect('/login')
+  return (await getVisitor())?.user ?? redirect('/login')
 }
 
 async function asVisitor() {

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { startNginx } from '../../app/http/nginx.js'
 import { guide, replaceIn } from '../../deploy/lifecycle/guides.js'
 import type { ProductionFixture } from '../../deploy/production.js'
@@ -19,7 +20,10 @@ export async function deploySite(fixture: ProductionFixture, project: Project, s
     'https://auction.example.com': site.origin,
     '--app auction': '--app auction --min-healthy-time 0',
   })
-  await fixture.shell(`cd ${join(project.path, 'my-app')}\n${commands}`)
+  const inProject = (script: string) => fixture.shell(`cd ${join(project.path, 'my-app')}\n${script}`)
+  // The template has no secret of its own that would work here.
+  await expect(inProject(commands.replace(/^openssl .*$/m, ''))).rejects.toThrow('BETTER_AUTH_SECRET is not set')
+  await inProject(commands)
   await project.run(`cd my-app; npx ${steps.block('cert create', { ' certs': ` ${fixture.certs()}` })}`)
 
   const [, locations] = /```nginx\n(.*?)```/s.exec(steps.text)!

@@ -27,12 +27,33 @@ const textOf = (page: Page) => expect.poll(() => page.locator('body').innerText(
 const titlesOf = (page: Page) => expect.poll(() => page.locator('h3').allInnerTexts(), POLL)
 const goHome = (page: Page) => page.getByRole('link', { name: 'Going Once' }).click()
 
-async function logIn(page: Page, name: string, tenant: string): Promise<Page> {
-  await page.getByLabel('Your name').fill(name)
-  await page.getByLabel('Market').fill(tenant)
-  await click(page, 'Join')
+const PASSWORD = 'going-twice'
+const emailOf = (name: string) => `${name.toLowerCase()}@example.com`
+const formWith = (page: Page, button: string) =>
+  page.locator('form', { has: page.getByRole('button', { name: button, exact: true }) })
+const invitationOf = async (page: Page) => (await page.getByText('Invitation link').getAttribute('href'))!
+
+/** Founds the market `market`, or else uses the invitation at which the page is. */
+async function submitSignUp(page: Page, name: string, market?: string): Promise<void> {
+  const form = formWith(page, 'Sign up')
+  if (market !== undefined) await form.getByLabel('Market').fill(market)
+  await form.getByLabel('Your name').fill(name)
+  await form.getByLabel('E-mail').fill(emailOf(name))
+  await form.getByLabel('Password').fill(PASSWORD)
+  await click(page, 'Sign up')
+}
+
+async function signUp(page: Page, name: string, market?: string): Promise<Page> {
+  await submitSignUp(page, name, market)
   await page.getByText('Live', { exact: true }).waitFor()
   return page
+}
+
+async function submitLogIn(page: Page, name: string, password = PASSWORD): Promise<void> {
+  const form = formWith(page, 'Log in')
+  await form.getByLabel('E-mail').fill(emailOf(name))
+  await form.getByLabel('Password').fill(password)
+  await click(page, 'Log in')
 }
 
 /** Goes from the home page to that of a new auction. */
@@ -94,7 +115,9 @@ export function nextSuite(): void {
     pageTests(site)
 
     it('renders every page during a deploy and a rollback', async () => {
-      const page = await logIn(await site.visit(), 'Cy', 'acme')
+      const page = await site.visit()
+      await submitLogIn(page, 'Bob')
+      await page.getByText('Live', { exact: true }).waitFor()
       const file = join(project.path, 'my-app/backend/app.ts')
       appendFileSync(file, "console.log('second release')")
       let isDone = false
@@ -123,12 +146,23 @@ function pageTests(site: Site): void {
   let bob: Page
   let lampUrl: string
 
+  const post = (route: string, data: object) =>
+    fetch(`${site.origin}/api/auth/${route}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', origin: site.origin },
+      body: JSON.stringify(data),
+    })
+
   beforeEach(({ onTestFailed }) => onTestFailed(() => console.error(site.output, site.pageErrors)))
   afterAll(() => site.stop())
 
   it('lists an auction as soon as a server action has started it', async () => {
-    ann = await logIn(await site.visit(), 'Ann', 'acme')
-    bob = await logIn(await site.visit(), 'Bob', 'acme')
+    ann = await site.visit()
+    await maybeScreenshot(ann, 'auction-login')
+    await signUp(ann, 'Ann', 'acme')
+    bob = await site.visit()
+    await bob.goto(await invitationOf(ann))
+    await signUp(bob, 'Bob')
     await sell(ann, 'Brass desk lamp', 1_800)
     lampUrl = ann.url()
     await titlesOf(bob).toEqual(['Brass desk lamp'])
@@ -184,13 +218,46 @@ function pageTests(site: Site): void {
     await titlesOf(ann).toEqual(['Floor lamp', 'Brass desk lamp'])
   })
 
+  it.each([
+    ['only names the market', {}, 403],
+    ['names it in capitals', { market: 'ACME' }, 403],
+    ['guesses an invitation', { invitation: 'guess' }, 403],
+    ['sets the stored field', { market: 'mine', tenant: 'acme' }, 400],
+    ['puts the market into her name', { market: 'mine', name: 'Mal@acme' }, 400],
+  ])('refuses the sign-up of a visitor who %s', async (_, fields, status) => {
+    const data = { name: 'Mal', email: emailOf('Mal'), password: PASSWORD, market: 'acme', ...fields }
+    expect((await post('sign-up/email', data)).status).toBe(status)
+  })
+
+  it('refuses a wrong password', async () => {
+    expect((await post('sign-in/email', { email: emailOf('Ann'), password: 'not-her-password' })).status).toBe(401)
+  })
+
+  it('takes an edited cookie for no login', async () => {
+    const [cookie] = await bob.context().cookies()
+    const visit = (value: string) => fetch(lampUrl, { headers: { cookie: `${cookie!.name}=${value}` } })
+    expect(await (await visit(cookie!.value)).text()).toContain('Brass desk lamp')
+    expect((await visit(`x${cookie!.value}`)).url).toBe(`${site.origin}/login`)
+  })
+
+  it('ends the session at a logout, and lets the user log in again', async () => {
+    const [cookie] = await ann.context().cookies()
+    await click(ann, 'Log out')
+    await submitLogIn(ann, 'Ann')
+    await textOf(ann).toContain('Ann at acme')
+    const response = await fetch(lampUrl, { headers: { cookie: `${cookie!.name}=${cookie!.value}` } })
+    expect(response.url).toBe(`${site.origin}/login`)
+  })
+
   it('erases a user', async () => {
     await click(ann, 'Delete my account')
     await textOf(bob).toMatch(/Deleted user\s+\$40/)
+    await ann.waitForURL('/login')
+    expect((await post('sign-in/email', { email: emailOf('Ann'), password: PASSWORD })).status).toBe(401)
   })
 
   it("shows another tenant's user nothing, even in the same tab", async () => {
-    const eve = await logIn(ann, 'Eve', 'other')
+    const eve = await signUp(ann, 'Eve', 'other')
     expect((await eve.request.get(lampUrl)).status()).toBe(404)
     await sell(eve, 'Teapot', 600)
     await bid(eve, 3)
