@@ -38,9 +38,16 @@ interface SearchedLog {
   readonly upToRevision: number
 }
 
-/** What a backward scan of the log has seen. */
+interface ScanRequest {
+  readonly calls: readonly Call[]
+  /** Earlier searches have covered the log up to this revision. */
+  readonly afterRevision: number
+  /** The scan adds the earlier attempts that it finds, by call id. */
+  readonly found: Map<string, EarlierCall>
+}
+
+/** How much of the log a backward scan has seen. */
 interface Scan {
-  readonly earlierCalls: ReadonlyMap<string, EarlierCall>
   /** The scan has read every commit from this revision on. It is 1 if the scan has reached the start of the log. */
   readonly fromRevision: number
   /** The scan has seen the call of every commit that is later than this time. */
@@ -56,23 +63,25 @@ export async function searchEarlierCalls(
   lookups: readonly CallLookup[],
 ): Promise<void> {
   const calls = lookups.flatMap((lookup) => lookup.calls)
-  const records = await readRecords(ports, log.key, calls.filter(hasRecord))
+  const found = new Map<string, EarlierCall>()
+  const recordIds = [...new Set(calls.filter(hasRecord).map(({ id }) => id))]
+  for (let at = 0; at < recordIds.length; at += RECORD_READS_MAX) {
+    const readOne = async (id: string) => addIfFound(found, id, await readRecord(ports.db, log.key, id))
+    await Promise.all(recordIds.slice(at, at + RECORD_READS_MAX).map(readOne))
+  }
 
   const loggedCalls = calls.filter((call) => !hasRecord(call))
-  const searchedUpTo = lookups.reduce((min, lookup) => Math.min(min, searchedRevisionOf(lookup)), log.upToRevision)
-  const scan = await scanLog(ports, log, { calls: loggedCalls, afterRevision: searchedUpTo })
+  const afterRevision = lookups.reduce((min, lookup) => Math.min(min, searchedRevisionOf(lookup)), log.upToRevision)
+  const scanned =
+    loggedCalls.length === 0 ? null : await scanLog(ports, log, { calls: loggedCalls, afterRevision, found })
 
-  const missing = loggedCalls.filter(({ id }) => !scan.earlierCalls.has(id))
-  const receipts = await readReceipts(ports, log.key, missing)
-
-  const found = new Map([...records, ...scan.earlierCalls, ...receipts])
   for (const lookup of lookups) {
     const earlierCalls = new Map(lookup.searchResult?.earlierCalls)
     const tooOld = new Set(lookup.searchResult?.tooOld)
     for (const call of lookup.calls) {
       const earlier = earlierCalls.get(call.id) ?? found.get(call.id)
       if (earlier !== undefined) earlierCalls.set(call.id, earlier)
-      else if (!hasRecord(call) && !rulesOut(scan, call, lookup)) tooOld.add(call.id)
+      else if (scanned !== null && !hasRecord(call) && !rulesOut(scanned, call, lookup)) tooOld.add(call.id)
     }
     lookup.searchResult = { upToRevision: log.upToRevision, earlierCalls, tooOld }
   }
@@ -89,21 +98,16 @@ function rulesOut(scan: Scan, { id, issuedAt }: Call, lookup: CallLookup): boole
   return reachesEarlierSearch || reachesIssueTime
 }
 
-/** Reads the log backward until all calls are found, or no older commit can have one. It stops at `afterRevision`. */
+/**
+ * Reads the log backward until all calls are found, or no older commit can have one. Then it reads the receipts of the
+ * calls that are still missing.
+ */
 async function scanLog(
   { db, limits }: SearchPorts,
   { key, upToRevision }: SearchedLog,
-  { calls, afterRevision }: { readonly calls: readonly Call[]; readonly afterRevision: number },
+  { calls, afterRevision, found }: ScanRequest,
 ): Promise<Scan> {
-  const earlierCalls = new Map<string, EarlierCall>()
-  let scan: Scan = {
-    earlierCalls,
-    fromRevision: upToRevision + 1,
-    afterMs: Number.POSITIVE_INFINITY,
-    erasedCalls: new Set(),
-  }
-  if (calls.length === 0) return scan
-
+  let scan: Scan = { fromRevision: upToRevision + 1, afterMs: Number.POSITIVE_INFINITY, erasedCalls: new Set() }
   const wanted = new Set(calls.map(({ id }) => id))
   const issuedAtMin = earliestIssueTime(calls)
   // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
@@ -111,50 +115,31 @@ async function scanLog(
   for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, upToRevision)) {
     if (rowType !== 'commit') continue
     const { timeMs, call, outcome, isFirst, erased } = decode<StoredCommit>(bytes)
-    if (erased !== undefined)
-      return { earlierCalls, fromRevision: revision + 1, afterMs: erased.afterMs, erasedCalls: new Set(erased.calls) }
+    if (erased !== undefined) {
+      scan = { fromRevision: revision + 1, afterMs: erased.afterMs, erasedCalls: new Set(erased.calls) }
+      break
+    }
     // A log may start above revision 1. Reaching its first commit still means that the whole log has been searched.
     scan = { ...scan, fromRevision: isFirst ? 1 : revision, afterMs: timeMs }
     if (call !== undefined && wanted.has(call.id)) {
       wanted.delete(call.id)
-      earlierCalls.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })
+      found.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })
     }
     if (wanted.size === 0 || timeMs < issuedAtMin || revision <= afterRevision + 1) break
     const commitsRead = upToRevision - revision + 1
     if (timeMs < trustedIssuedAtMin && limits.exceeds('keySearchCommitsMax', commitsRead + 1)) break
   }
+
+  const withReceipts = calls.filter(({ id, receipt }) => receipt === 'keep' && wanted.has(id))
+  for (const id of new Set(withReceipts.map((call) => call.id))) {
+    const outcome = await db.get<Outcome>(receiptKey(key, id))
+    addIfFound(found, id, outcome && { outcome: encode(outcome) })
+  }
   return scan
 }
 
-async function readRecords(
-  { db }: SearchPorts,
-  key: EntityKey,
-  calls: readonly Call[],
-): Promise<Map<string, EarlierCall>> {
-  const records = new Map<string, EarlierCall>()
-  const read = async (id: string) => {
-    const record = await readRecord(db, key, id)
-    if (record !== undefined) records.set(id, record)
-  }
-  const ids = [...new Set(calls.map(({ id }) => id))]
-  for (let at = 0; at < ids.length; at += RECORD_READS_MAX) {
-    await Promise.all(ids.slice(at, at + RECORD_READS_MAX).map(read))
-  }
-  return records
-}
-
-async function readReceipts(
-  { db }: SearchPorts,
-  key: EntityKey,
-  calls: readonly Call[],
-): Promise<Map<string, EarlierCall>> {
-  const receipts = new Map<string, EarlierCall>()
-  const ids = new Set(calls.filter(({ receipt }) => receipt === 'keep').map(({ id }) => id))
-  for (const id of ids) {
-    const outcome = await db.get<Outcome>(receiptKey(key, id))
-    if (outcome !== undefined) receipts.set(id, { outcome: encode(outcome) })
-  }
-  return receipts
+function addIfFound(found: Map<string, EarlierCall>, id: string, earlier: EarlierCall | undefined): void {
+  if (earlier !== undefined) found.set(id, earlier)
 }
 
 function earliestIssueTime(calls: readonly Call[]): number {
