@@ -5,9 +5,9 @@
  */
 import { RejectedError } from '../../app/model/entity/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
-import { RunFormatError } from '../../app/model/entity/run-format.js'
 import type { NodeSpec } from '../../app/model/workflow/graphs/graph.js'
 import { workflowKey } from '../../app/model/workflow/graphs/versions.js'
+import { RunFormatError } from '../../app/model/workflow/rows/run-format.js'
 import type { NodeState } from '../../app/model/workflow/state/node.js'
 import { nodesOf, type RunState } from '../../app/model/workflow/state/run.js'
 import { isSettled } from '../../app/model/workflow/state/status.js'

@@ -2,9 +2,10 @@
  * A commit is one record in an entity's log: why a step was taken, and all that it did. In memory its cause is a union.
  * The stored form is flat, and only this file converts between the two (decision 0175).
  */
+
 import { assertNever } from '../../../common/base/assert.js'
 import type { Outcome } from './outcome.js'
-import type { PendingMessage, RowWrite } from './rows.js'
+import type { PendingMessage, RestoreSource, RowWrite } from './rows.js'
 import { fromStoredTimerChange, type StoredTimerChange, type TimerChange, toStoredTimerChange } from './timers.js'
 import { decode } from './values.js'
 
@@ -92,12 +93,6 @@ export interface LoggedCall {
   readonly caller: string | null
   /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
   readonly argsHash?: string
-}
-
-/** The commit whose state a restore has copied. */
-export interface RestoreSource {
-  readonly revision: number
-  readonly timeMs: number
 }
 
 /** Lets an entity whose history is gone tell a delayed call from a repeated one. */

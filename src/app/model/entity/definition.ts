@@ -18,6 +18,7 @@ import type { LiveDefinition } from './live/types.js'
 import { type LogPolicy, ROLLING_LOG } from './log-policy.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
+import type { EntityCategory } from './rows.js'
 import { schemaMap } from './schema.js'
 import { isTimerHandlerName, parseTimerName } from './timers.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
@@ -26,8 +27,7 @@ import { type ViewDefinition, viewMap } from './view.js'
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
 
-/** What an entity type implements: a user's entities, workflow runs, consumer partitions, the scheduler or limiters. */
-export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
+export type { EntityCategory }
 
 /** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
 export interface EntityDefinition {

@@ -5,7 +5,7 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { Cause, Commit } from './commit.js'
 import type { EntityDefinition } from './definition.js'
-import type { LogTail } from './machine.js'
+import type { LogTail } from './log-tail.js'
 import type { PendingWork } from './pending-work.js'
 import { isAnyonePresentAfter } from './presence.js'
 import { EXPIRY_TIMER, type TimerChange } from './timers.js'

@@ -9,7 +9,7 @@ import { executionOf } from './execution.js'
 import { applyBackfills } from './fields.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import type { ReducerCost } from './isolation/draft.js'
-import type { LogTail } from './machine.js'
+import type { LogTail } from './log-tail.js'
 import { decode, encode, encodeStrictly, expectSynchronous } from './values.js'
 
 export interface LoadedState {

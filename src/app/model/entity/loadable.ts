@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityDefinition } from './definition.js'
-import type { LogTail } from './machine.js'
+import type { LogTail } from './log-tail.js'
 import { type EntityKey, type EntityTypeRow, entityName } from './rows.js'
 
 /**

@@ -1,4 +1,4 @@
-import type { Commit } from './commit.js'
+import type { Commit, StoredCommit } from './commit.js'
 import type { EntityKey, Snapshot } from './rows.js'
 
 /** How the logs of an entity type begin, grow and end. */
@@ -32,4 +32,30 @@ export const ROLLING_LOG: LogPolicy = {
   estimateStateBytes: ({ snapshotBytes, commitBytes }) => Math.max(snapshotBytes, commitBytes / 4),
   isTrimmed: true,
   reusesRevisions: false,
+}
+
+/**
+ * Holdfast 0.4 let a cluster keep logs that are older than `runFormat`, whose first commit has `isOrigin` instead. They are
+ * recognized only to be refused, because they would otherwise look corrupt.
+ */
+const UNMARKED_FORMAT = 3
+
+/** If a commit is the first of a log that starts empty, returns the version of that log's format. */
+export function markedFormatOf(commit: Commit | StoredCommit): number | undefined {
+  return 'isOrigin' in commit ? UNMARKED_FORMAT : commit.runFormat
+}
+
+/** Returns the implicit snapshot that precedes the first commit of a log that starts empty. Null for other commits. */
+export function emptySnapshotBefore(commit: Commit): Snapshot | null {
+  const schemaVersion = markedFormatOf(commit)
+  if (schemaVersion === undefined) return null
+  return {
+    schemaVersion,
+    state: {},
+    timers: [],
+    messages: [],
+    wakeAt: null,
+    createdAt: commit.timeMs,
+    createdRevision: 0,
+  }
 }

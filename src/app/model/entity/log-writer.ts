@@ -1,7 +1,7 @@
 import { type Commit, type StepDraft, toStoredCommit } from './commit.js'
 import type { EntityDefinition } from './definition.js'
 import type { AppLimits } from './limits.js'
-import type { LogTail } from './machine.js'
+import type { LogTail } from './log-tail.js'
 import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
 import type { PendingWork } from './pending-work.js'
 import { retentionIndexRow, retentionIndexTime } from './retention.js'

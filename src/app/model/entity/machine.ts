@@ -15,8 +15,8 @@ import type { Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { detachedListing, isSameListing, type Listing } from './listing.js'
 import { initialStateOf, loadState, reducerFor } from './load.js'
+import type { LogTail } from './log-tail.js'
 import { LogWriter, type PurgedLogs } from './log-writer.js'
-import { type Receiver, receiverName } from './message-queues.js'
 import { messageOf, type Outcome, type RejectedError } from './outcome.js'
 import { PendingWork } from './pending-work.js'
 import type { PresenceChange } from './presence.js'
@@ -32,6 +32,7 @@ import {
   type Snapshot,
 } from './rows.js'
 import { validateArguments } from './schema.js'
+import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './send-gate.js'
 import { deadLetterRow, decideSettlement } from './settlement.js'
 import type { ListingChange } from './shard-summary.js'
 import { EXPIRY_TIMER, toStoredTimer } from './timers.js'
@@ -73,17 +74,6 @@ export interface Call {
   readonly expectedRun?: ExpectedRun
 }
 
-/** The end of a log: the last snapshot, and the commits after it, oldest first. */
-export interface LogTail {
-  readonly snapshot: Snapshot
-  readonly commits: readonly Commit[]
-  /** The revision of the last commit. `timeMs` is its timestamp. */
-  readonly revision: number
-  readonly timeMs: number
-  readonly snapshotBytes: number
-  readonly commitBytes: number
-}
-
 /** One state transition of an entity: its commit, and all the rows that must be written atomically to record it. */
 export interface Step {
   readonly revision: number
@@ -92,24 +82,6 @@ export interface Step {
   readonly listingChange: ListingChange | null
   /** Set if the step has dead-lettered a message. */
   readonly deadLetter?: DeadLetterMessage
-}
-
-/** Limits where one handler may send. See `EntityMachine.withGate`. */
-export interface SendGate {
-  isFull(receiver: Receiver): boolean
-  /** If set, the state is encoded first, so that a refused step can be undone without a reload. */
-  readonly expectsRefusal: boolean
-}
-
-/** Thrown instead of taking a step that would send to a full receiver. */
-export class ReceiverFullError extends Error {
-  override readonly name = 'ReceiverFullError'
-  readonly receiver: Receiver
-
-  constructor({ type, to }: Receiver) {
-    super(`${receiverName({ type, to })} is full`)
-    this.receiver = { type, to }
-  }
 }
 
 /** The result of running a command. */
@@ -371,7 +343,7 @@ export class EntityMachine {
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
-      if (this.isOutboxExhausted) throw this.#outboxExhaustedError()
+      if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
       const run = (ctx: HandlerContext) => command(ctx, ...values)
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
@@ -549,7 +521,7 @@ export class EntityMachine {
   /** Finishes the step of a handler that has succeeded. Only such a step creates, deletes or upgrades the entity. */
   finishHandlerStep(draft: StepDraft): Step {
     const { commit } = draft
-    this.#expectRoomFor(commit)
+    if (this.#gate !== undefined) expectRoomToSend(this, this.#gate, commit)
     if (!commit.deleted) this.#expectIndexable()
     const existed = this.exists
     this.#maybeDeleteCheckpoint(draft)
@@ -585,21 +557,6 @@ export class EntityMachine {
     this.#log.append(this, draft, wasStale)
     this.#isStale = wasStale
     return { revision: this.revision, commit, rows, listingChange: wasStale ? null : this.#updateListing() }
-  }
-
-  #expectRoomFor({ sends }: Commit): void {
-    const gate = this.#gate
-    if (gate === undefined) return
-    const refused = sends?.find((message) => this.isOutboxExhausted || gate.isFull(message))
-    if (refused !== undefined) throw new ReceiverFullError(refused)
-  }
-
-  /** A caller that can wait without risking a deadlock is told to. Any other fails, which stops a runaway cycle. */
-  #outboxExhaustedError(): Error {
-    const fullest = this.#pending.queues.fullest()
-    if (this.#gate?.isFull(fullest)) return new ReceiverFullError(fullest)
-    const advice = 'look for a cycle of entities that sends more messages than it receives'
-    return new HoldfastError('TOO_LARGE', `its outbox holds more than ${this.limits.outboxBytesMax} bytes; ${advice}`)
   }
 
   /** Only the indexes that this code declares, and those that are in service, can fail a step. */

@@ -1,8 +1,9 @@
 /** The steps with which an operator repairs an entity. None of them runs a handler. */
-import type { RestoreSource } from './commit.js'
-import type { EntityMachine, LogTail, Step } from './machine.js'
+
+import type { LogTail } from './log-tail.js'
+import type { EntityMachine, Step } from './machine.js'
 import { addMessage } from './message.js'
-import type { PendingMessage } from './rows.js'
+import type { PendingMessage, RestoreSource } from './rows.js'
 import type { Timer, TimerChange } from './timers.js'
 
 /** Strips the state and the events from a tail, so that an entity that cannot be loaded can still be repaired. */

@@ -1,12 +1,13 @@
 /** Restoring an entity: committing an earlier state of it again, from its own log or from a backup (decision 0148). */
 
 import { HoldfastError } from '../../../common/base/errors.js'
-import { needsReducers, type RestoreSource } from './commit.js'
+import { needsReducers } from './commit.js'
 import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
-import type { EntityMachine, LogTail } from './machine.js'
+import type { LogTail } from './log-tail.js'
+import type { EntityMachine } from './machine.js'
 import { PendingWork } from './pending-work.js'
-import type { Snapshot } from './rows.js'
+import type { RestoreSource, Snapshot } from './rows.js'
 import { fromStoredTimer, type Timer, toStoredTimer } from './timers.js'
 import { decode } from './values.js'
 

@@ -61,8 +61,6 @@
 import { APP_KEY_TAG, appKeys } from '../../../common/base/app-keys.js'
 import { utf8FromText } from '../../../common/base/text.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import type { RestoreSource } from './commit.js'
-import type { EntityCategory } from './definition.js'
 import type { Backfill, Field } from './fields.js'
 import type { IndexProgress } from './indexes/progress.js'
 import type { StoredTimer } from './timers.js'
@@ -184,6 +182,12 @@ export interface Snapshot {
   readonly lastRestore?: { readonly revision: number; readonly source: RestoreSource }
 }
 
+/** The commit whose state a restore has copied. */
+export interface RestoreSource {
+  readonly revision: number
+  readonly timeMs: number
+}
+
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
 export interface Suspension {
   readonly reason: string
@@ -270,6 +274,9 @@ export interface BlockedJob {
   readonly durationMs: number
   readonly error: string
 }
+
+/** What an entity type implements: a user's entities, workflow runs, consumer partitions, the scheduler or limiters. */
+export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
 
 /** The registration of an entity type, workflow or consumer. */
 export interface EntityTypeRow {

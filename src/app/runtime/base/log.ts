@@ -5,7 +5,8 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { type Commit, decodeCommit } from '../../model/entity/commit.js'
-import type { LogTail } from '../../model/entity/machine.js'
+import { emptySnapshotBefore } from '../../model/entity/log-policy.js'
+import type { LogTail } from '../../model/entity/log-tail.js'
 import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import {
   type EntityKey,
@@ -16,7 +17,6 @@ import {
   type Snapshot,
   type Suspension,
 } from '../../model/entity/rows.js'
-import { emptySnapshotBefore } from '../../model/entity/run-format.js'
 import { decode } from '../../model/entity/values.js'
 
 /** An encoded row of an entity: a commit, a snapshot, or its suspension. */

@@ -1,7 +1,7 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import type { ListEntitiesOptions, RebuildEntityOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
-import type { LogTail } from '../../model/entity/machine.js'
+import type { LogTail } from '../../model/entity/log-tail.js'
 import { imageOf, type RestoreOutcome, type RestoreRules } from '../../model/entity/restore.js'
 import { shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'

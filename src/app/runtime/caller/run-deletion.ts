@@ -1,7 +1,8 @@
 /** The caller's side of `Run.delete` (decision 0142). */
 
 import type { StoredCommit } from '../../model/entity/commit.js'
-import { EntityMachine, type LogTail } from '../../model/entity/machine.js'
+import type { LogTail } from '../../model/entity/log-tail.js'
+import { EntityMachine } from '../../model/entity/machine.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, entityName, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'

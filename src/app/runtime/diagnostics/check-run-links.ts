@@ -2,9 +2,9 @@ import type { Holdfast } from '../../../client/types.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
-import { skipOtherFormat } from '../../model/entity/run-format.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { nextSender } from '../../model/workflow/effects/outgoing.js'
+import { skipOtherFormat } from '../../model/workflow/rows/run-format.js'
 import {
   actionsOf,
   hasOutcome,

@@ -12,6 +12,7 @@ import {
 } from '../../model/entity/definition.js'
 import type { Entries } from '../../model/entity/indexes/entries.js'
 import { INDEX_TAG } from '../../model/entity/indexes/rows.js'
+import { markedFormatOf } from '../../model/entity/log-policy.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
   type DeadLetterMessage,
@@ -27,12 +28,12 @@ import {
   shardNumber,
   shardOfRow,
 } from '../../model/entity/rows.js'
-import { RUN_FORMAT, RunFormatError, runFormatOf } from '../../model/entity/run-format.js'
 import type { Timer } from '../../model/entity/timers.js'
 import type { Message } from '../../model/entity/types.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { positionOfKey } from '../../model/workflow/rows/output-rows.js'
+import { RUN_FORMAT, RunFormatError } from '../../model/workflow/rows/run-format.js'
 import type { RunEntityState } from '../../model/workflow/state/run.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { describeEntityFailure, timerLabel } from '../storage/inspect/failures.js'
@@ -301,7 +302,7 @@ class ShardCheck {
     const { definition, result } = this.#context
     if (this.#inOtherFormat.has(id)) return
     if (definition?.category === 'workflow') {
-      const format = state === undefined ? runFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
+      const format = state === undefined ? markedFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
       if (format !== undefined && format !== RUN_FORMAT) return this.#skipRun(id, format)
     }
     this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))

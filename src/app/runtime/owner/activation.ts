@@ -1,7 +1,8 @@
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectLoadable } from '../../model/entity/loadable.js'
-import { EntityMachine, type LogTail, type Step } from '../../model/entity/machine.js'
+import type { LogTail } from '../../model/entity/log-tail.js'
+import { EntityMachine, type Step } from '../../model/entity/machine.js'
 import {
   type EntityKey,
   entityName,

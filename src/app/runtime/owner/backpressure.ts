@@ -1,6 +1,7 @@
-import type { Call, EntityMachine, SendGate } from '../../model/entity/machine.js'
+import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
 import { entityName } from '../../model/entity/rows.js'
+import type { SendGate } from '../../model/entity/send-gate.js'
 import { parseTimerName } from '../../model/entity/timers.js'
 import { type Failure, failure } from '../base/messages.js'
 

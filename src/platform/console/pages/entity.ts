@@ -1,7 +1,7 @@
 /** The page of one entity. It only reads rows, so it also works without a host, and does not wake a sleeping app. */
 import { type Commit, decodeCommit, needsReducers } from '../../../app/model/entity/commit.js'
 import { applyDelta } from '../../../app/model/entity/delta/format.js'
-import type { LogTail } from '../../../app/model/entity/machine.js'
+import type { LogTail } from '../../../app/model/entity/log-tail.js'
 import { messageOf, RejectedError } from '../../../app/model/entity/outcome.js'
 import { PendingWork } from '../../../app/model/entity/pending-work.js'
 import {

@@ -1,5 +1,5 @@
 import type { LogPolicy } from '../../entity/log-policy.js'
-import { expectRunFormat, RUN_FORMAT } from '../../entity/run-format.js'
+import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 
 /** The log of a run is its history. It is kept whole, and erased at once when the finished run's retention has passed. */
 export const RUN_LOG: LogPolicy = {

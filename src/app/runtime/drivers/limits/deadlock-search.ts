@@ -1,8 +1,8 @@
 /** Follows the wait-for graph of limits through the stored state of limiters and runs (decision 0090). */
 import { shardNumber } from '../../../model/entity/rows.js'
-import { skipOtherFormat } from '../../../model/entity/run-format.js'
 import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
+import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
 import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/state/permit-state.js'
 import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { childrenOf } from '../../../model/workflow/state/status.js'

@@ -1,6 +1,6 @@
 import { keys, type RowKey } from '../../../model/entity/rows.js'
-import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
+import { RUN_FORMAT } from '../../../model/workflow/rows/run-format.js'
 import { ABSENT } from '../../../model/workflow/views/listing.js'
 import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'

@@ -1,10 +1,11 @@
 /** Serves a request with calls: it waits until each can be classified, runs the new ones, and replies after the commit. */
 import { assertNever } from '../../../../common/base/assert.js'
-import { type Call, ReceiverFullError } from '../../../model/entity/machine.js'
+import type { Call } from '../../../model/entity/machine.js'
 import type { Receiver } from '../../../model/entity/message-queues.js'
 import { type Outcome, RejectedError } from '../../../model/entity/outcome.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../../model/entity/receipts.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import { ReceiverFullError } from '../../../model/entity/send-gate.js'
 import { decodeArguments, encode } from '../../../model/entity/values.js'
 import { type CallsRequest, failureOf, overloaded, type Respond, unavailable } from '../../base/messages.js'
 import { withTraceparent } from '../../base/tracing.js'

@@ -1,4 +1,4 @@
-import type { LogTail } from '../../../model/entity/machine.js'
+import type { LogTail } from '../../../model/entity/log-tail.js'
 import { withoutState } from '../../../model/entity/repairs.js'
 import { encode } from '../../../model/entity/values.js'
 import { readEntity, type StoredEntity } from '../../base/log.js'

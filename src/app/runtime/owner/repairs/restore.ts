@@ -2,7 +2,7 @@ import type { Holdfast } from '../../../../client/types.js'
 import { isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isId } from '../../../model/entity/definition.js'
-import type { LogTail } from '../../../model/entity/machine.js'
+import type { LogTail } from '../../../model/entity/log-tail.js'
 import { restoreState, withoutState } from '../../../model/entity/repairs.js'
 import {
   decideRestore,

@@ -1,17 +1,11 @@
 /** Every run stores the version of its format, in its first commit and in each snapshot (decision 0118). */
 
-import { HoldfastError } from '../../../common/base/errors.js'
-import type { Commit, StoredCommit } from './commit.js'
-import type { EntityKey, Snapshot } from './rows.js'
-import { entityName } from './rows.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { EntityKey } from '../../entity/rows.js'
+import { entityName } from '../../entity/rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
 export const RUN_FORMAT = 5
-/**
- * Holdfast 0.4 let a cluster keep runs that are older than `runFormat`, whose first commit has `isOrigin` instead. They are
- * recognized only to be refused, because their logs would otherwise look corrupt.
- */
-const UNMARKED_FORMAT = 3
 
 /** Refuses a run that this release cannot read. Work on many runs skips such a run. */
 export class RunFormatError extends HoldfastError {
@@ -25,28 +19,8 @@ export class RunFormatError extends HoldfastError {
   }
 }
 
-/** Returns the format of a run if this is its first commit. */
-export function runFormatOf(commit: Commit | StoredCommit): number | undefined {
-  return 'isOrigin' in commit ? UNMARKED_FORMAT : commit.runFormat
-}
-
 export function expectRunFormat(key: EntityKey, format: number | undefined): void {
   if (format !== undefined && format !== RUN_FORMAT) throw new RunFormatError(key, format)
-}
-
-/** Returns the implicit snapshot that precedes the first commit of a run, or null for any other commit. */
-export function emptySnapshotBefore(commit: Commit): Snapshot | null {
-  const schemaVersion = runFormatOf(commit)
-  if (schemaVersion === undefined) return null
-  return {
-    schemaVersion,
-    state: {},
-    timers: [],
-    messages: [],
-    wakeAt: null,
-    createdAt: commit.timeMs,
-    createdRevision: 0,
-  }
 }
 
 /** Lets a reader treat a run of another format as missing. */
