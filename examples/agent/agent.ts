@@ -78,7 +78,7 @@ export const Conversation = entity(
         if (ctx.state.runId) throw new RejectedError('BUSY')
         ctx.emit('asked', { text, runId: `${ctx.id}/${ctx.state.asked}` })
         const input = { user: ctx.id, messages: ctx.state.turns.flat() }
-        ctx.send(turn, ctx.state.runId).start(input, { fairnessKey: ctx.id.split('@')[1] })
+        ctx.send(turn, ctx.state.runId).start(input, { owner: ctx.id, fairnessKey: ctx.id.split('@')[1] })
         ctx.setTimer('verify', '30s')
       },
       add: (ctx, message: Message) => ctx.emit('added', message),

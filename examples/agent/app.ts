@@ -14,7 +14,8 @@ export default defineApp({
       operations: ['output'],
       signals: ['approve'],
       published: ['approval'],
-      authorize: ({ caller, id }) => caller === id.split('/')[0],
+      // A turn is open only to its owner, whom the conversation names.
+      authorize: ({ caller }) => caller !== null,
     }),
   ],
   assets: new URL('page', import.meta.url),

@@ -13,11 +13,12 @@ export default defineApp({
   authenticate,
   // The keys of the sessions. A deploy checks that the app's user may use them.
   permissions: ['read:["arena",*]', 'write:["arena",*]'],
-  // Pages cannot call anything else, so only a match can award points.
+  // Pages cannot call anything else, so only a match can award points. `authenticate` has refused whoever is not logged in.
   expose: [
     expose(Lobby, { commands: ['play', 'cancel'], views: ['hall'], authorize: ({ id }) => id === 'main' }),
-    expose(Match, { views: ['board'], live: { views: ['sight'], input: true } }),
-    expose(Player, { views: ['totals'] }),
-    exposeList(Player, 'byPoints', { name: 'top', prefix: [], reverse: true, limit: 10 }),
+    // Spectators are welcome. A match ignores the input of anybody who is not one of its players.
+    expose(Match, { views: ['board'], live: { views: ['sight'], input: true }, authorize: 'everybody' }),
+    expose(Player, { views: ['totals'], authorize: ({ caller, id }) => caller === id }),
+    exposeList(Player, 'byPoints', { name: 'top', prefix: [], reverse: true, limit: 10, authorize: 'everybody' }),
   ],
 })

@@ -1,4 +1,5 @@
 import { type Context, entity, RejectedError } from 'holdfast/app'
+import { z } from 'zod'
 import { kindOf, shuffled, strengthOf } from './cards.js'
 import { Wallet } from './wallet.js'
 
@@ -73,6 +74,7 @@ export const Table = entity(
     shards: 32,
   },
   {
+    schemas: { bet: [z.int()] },
     commands: {
       sit(ctx, player: string, chips: number) {
         const { seats } = ctx.state
@@ -154,8 +156,7 @@ function rivals({ state: { seats, turn } }: TableContext) {
 function pay(ctx: TableContext, amount: number): void {
   const { player, chips } = seatInTurn(ctx)
   const [min, max] = [ctx.state.stake, Math.min(chips, 2 * ctx.state.stake)]
-  // Validate at run time, because a browser can send anything.
-  if (!Number.isInteger(amount) || amount < min || amount > max) throw new RejectedError('BAD_AMOUNT', { min, max })
+  if (amount < min || amount > max) throw new RejectedError('BAD_AMOUNT', { min, max })
   ctx.emit('bet', { player, amount })
 }
 

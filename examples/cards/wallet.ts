@@ -1,4 +1,5 @@
 import { entity, RejectedError } from 'holdfast/app'
+import { z } from 'zod'
 import { Table } from './table.js'
 
 export const FIRST_CHIPS = 1_000
@@ -19,10 +20,11 @@ export const Wallet = entity(
     shards: 32,
   },
   {
+    schemas: { buyIn: [z.string().min(1).max(64), z.int()] },
     commands: {
       buyIn(ctx, table: string, chips: number) {
         if (ctx.caller !== ctx.id) throw new RejectedError('NOT_YOUR_WALLET')
-        if (!Number.isInteger(chips) || chips < 1 || chips > ctx.state.chips) throw new RejectedError('BAD_AMOUNT')
+        if (chips < 1 || chips > ctx.state.chips) throw new RejectedError('BAD_AMOUNT')
         // Message and event are stored together, and the message arrives once, whichever process dies.
         ctx.send(Table, table).sit(ctx.id, chips)
         ctx.emit('paid', chips)

@@ -28,7 +28,7 @@ export const Counter = entity(
 export default defineApp({
   // There is no login: everybody is admitted as an anonymous visitor.
   authenticate: () => null,
-  // Pages can use only what is listed here.
-  expose: [expose(Counter, { commands: ['add'], views: ['count'] })],
+  // Pages can use only what is listed here. For one counter per user, write authorize: ({ caller, id }) => caller === id.
+  expose: [expose(Counter, { commands: ['add'], views: ['count'], authorize: 'everybody' })],
   assets: new URL('page', import.meta.url),
 })

@@ -1,7 +1,6 @@
 import { expose, type HttpAccess } from 'holdfast/app'
 import { Account } from './account.js'
 import { Cart } from './cart.js'
-import type { Order } from './catalog.js'
 import { checkout } from './checkout.js'
 
 /** The routes that Holdfast serves, in the shop's own server or at the gateway of a deployed shop. */
@@ -14,7 +13,9 @@ export const API = {
     expose(checkout, {
       operations: ['start', 'result', 'cancel'],
       signals: ['confirm'],
-      authorize: ownsRun,
+      // Only its owner can use a run. The input says who pays, so a start must check that too.
+      authorize: ({ caller, operation, input }) => operation !== 'start' || input.customer === caller,
+      authorizeId: ({ caller, id }) => caller !== null && id.startsWith(`${caller}/`),
       labels: ({ caller }) => ({ customer: caller! }),
     }),
   ],
@@ -22,9 +23,4 @@ export const API = {
 
 function ownsEntity({ caller, id }: HttpAccess): boolean {
   return id === caller
-}
-
-function ownsRun({ caller, id, operation, input }: HttpAccess): boolean {
-  // The input says who pays, so checking the id is not enough.
-  return id.startsWith(`${caller}/`) && (operation !== 'start' || (input as Order).customer === caller)
 }

@@ -30,7 +30,9 @@ export const Cart = entity(
         // One commit empties the cart and starts the run, so a double click cannot order twice.
         ctx.emit('checkedOut')
         const runId = `${ctx.id}/cart-${ctx.state.checkouts}`
-        ctx.send(checkout, runId).start({ customer: ctx.id, address, lines }, { labels: { customer: ctx.id } })
+        ctx
+          .send(checkout, runId)
+          .start({ customer: ctx.id, address, lines }, { owner: ctx.id, labels: { customer: ctx.id } })
         return runId
       },
     },

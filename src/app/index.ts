@@ -15,8 +15,6 @@ export {
   type ExposeWorkflowOptions,
   type Exposure,
   expose,
-  type HttpAccess,
-  type RunOperation,
 } from './http/expose.js'
 export type { AttachOptions, HttpHandler } from './http/handler.js'
 export { type ExposeListOptions, exposeList, type ListContext } from './http/lists/expose-list.js'
@@ -29,6 +27,7 @@ export type {
   HttpHandlerOptions,
   HttpOptions,
 } from './http/options.js'
+export type { AccessRule, HttpAccess, RunOperation } from './http/rules.js'
 export type {
   App,
   AppDefinitions,

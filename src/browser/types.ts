@@ -67,6 +67,7 @@ export interface UntypedConfig {
           /** Any published value. */
           published: Record<string, (state: never) => unknown>
           operations: Record<'start' | 'result' | 'output' | 'cancel', true>
+          startOptions: { id: true }
         }
   }[]
 }
@@ -270,7 +271,7 @@ export type RemoteRun<Api, Name> = Pick<
 /** The options of {@link Client.start}. */
 export interface RemoteStartOptions<Signals = Record<string, unknown>> {
   /**
-   * The run's id.
+   * The run's id. The server must accept it in the option `authorizeId` of `expose`.
    * @defaultValue a new unique id
    */
   readonly id?: string | undefined
@@ -282,9 +283,9 @@ export interface RemoteStartOptions<Signals = Record<string, unknown>> {
 }
 
 /** The arguments of {@link Client.start} after the name. */
-export type StartArguments<Input, Signals> = undefined extends Input
-  ? [input?: Input, options?: RemoteStartOptions<Signals>]
-  : [input: Input, options?: RemoteStartOptions<Signals>]
+export type StartArguments<Input, Options> = undefined extends Input
+  ? [input?: Input, options?: Options]
+  : [input: Input, options?: Options]
 
 /** A connection to the entities and workflows that a server exposes, as returned by {@link connect}. */
 export interface Client<Config = UntypedConfig> {
@@ -318,7 +319,9 @@ export interface Client<Config = UntypedConfig> {
     workflow: Name,
     ...rest: StartArguments<
       PartOf<ApiOf<Config>, 'workflow', Name, 'input'>,
-      PartOf<ApiOf<Config>, 'workflow', Name, 'signals'>
+      PartOf<ApiOf<Config>, 'workflow', Name, 'startOptions'> extends { id: true }
+        ? RemoteStartOptions<PartOf<ApiOf<Config>, 'workflow', Name, 'signals'>>
+        : 'to let pages choose ids, pass authorizeId to expose()'
     >
   ): Promise<RemoteRun<ApiOf<Config>, Name>>
   /** Returns a handle to an existing run, without any I/O. */

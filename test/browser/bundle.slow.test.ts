@@ -7,7 +7,7 @@ import { ProjectFolder } from '../support/project-folder.js'
 
 const APP = `
 import { defineApp, expose, fn } from 'holdfast/app'
-export default defineApp({ expose: [expose(fn('greet', () => 'the secret of the server'))] })`
+export default defineApp({ expose: [expose(fn('greet', () => 'the secret of the server'), { authorize: 'everybody' })] })`
 
 const PAGE = `
 import { connect } from 'holdfast/browser'

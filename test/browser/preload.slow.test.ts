@@ -46,8 +46,8 @@ const config = defineApp({
   authenticate: (request) => request.headers.get('cookie'),
   expose: [
     expose(Note, { views: ['echo', 'author'], authorize: ({ caller }) => caller === 'ann' }),
-    exposeList(Note, 'mine', { prefix: ({ caller }) => [caller], limit: 1 }),
-    expose(job, { published: ['done', 'never'], authorize: () => true }),
+    exposeList(Note, 'mine', { prefix: ({ caller }) => [caller], limit: 1, authorize: 'everybody' }),
+    expose(job, { published: ['done', 'never'], authorize: 'everybody', sharedWith: 'everybody' }),
   ],
 })
 const client = connect<typeof config>('/')

@@ -69,7 +69,12 @@ function useBoard(client: Client<Config>) {
 }
 
 it('types a client from the options of a handler, and merges two exposures of one entity', () => {
-  const options = { expose: [expose(Board, { commands: ['add'] }), expose(Board, { commands: ['double'] })] }
+  const options = {
+    expose: [
+      expose(Board, { commands: ['add'], authorize: 'everybody' }),
+      expose(Board, { commands: ['double'], authorize: 'everybody' }),
+    ],
+  }
   const board = connect<typeof options>().entity('board', 'a')
   expectTypeOf(board).not.toHaveProperty('set')
   expect([typeof board.add, typeof board.double]).toEqual(['function', 'function'])

@@ -51,7 +51,7 @@ const probe = (options = '') => `
   const attempts = [${ATTEMPTS.map(([, code]) => `async ({ db, app }) => ${code}`)}]
 
   export default defineApp({
-    expose: [expose(ping, { operations: ['start', 'result'] })],
+    expose: [expose(ping, { operations: ['start', 'result'], authorize: 'everybody' })],
     async fetch(request, context) {
       const path = new URL(request.url).pathname.slice(1)
       if (path === 'who') return Response.json(await context.authenticate())
@@ -83,7 +83,7 @@ const REFUSED_FILES = [
   ],
   [
     'a definition that is exposed but not exported',
-    "export default defineApp({ expose: [expose(fn('hidden', () => 1))] })",
+    "export default defineApp({ expose: [expose(fn('hidden', () => 1), { authorize: 'everybody' })] })",
     'exposes hidden without exporting it',
   ],
   ['routes outside defineApp', 'export default { fetch: () => new Response() }', 'export default defineApp({ fetch })'],

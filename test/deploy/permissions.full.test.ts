@@ -27,7 +27,7 @@ describe('an app without a login that uses an undeclared key', () => {
     import { defineApp, expose, fn } from 'holdfast/app'
     export const ping = fn('ping', { shards: 1 }, () => 'pong')
     export default defineApp({
-      expose: [expose(ping, { operations: ['start'] })],
+      expose: [expose(ping, { operations: ['start'], authorize: 'everybody' })],
       fetch: async (_, { db }) => Response.json(await db.increment(['visits', 'today'])),
     })`
   const logs = async () => (await fixture.cli('user-root', 'logs notes')).out

@@ -15,6 +15,7 @@ async function serve() {
   const app = await openApp(cluster, {
     modules: [Poll, spell, cart],
     expose: [...config.expose!, ...cartConfig.expose!],
+    authenticate: cartConfig.authenticate,
     http: '127.0.0.1:0',
   })
   onTestFinished(() => app.close())

@@ -177,7 +177,9 @@ function definitionTests(): void {
 
   it('HTTP routes, with the issues that their schemas find', async () => {
     const double = doubleOf(other)
-    const api = (await host({ workflows: [double] })).httpHandler({ expose: [other.expose(double)] })
+    const api = (await host({ workflows: [double] })).httpHandler({
+      expose: [other.expose(double, { authorize: 'everybody' })],
+    })
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '"text"' }
     const response = await api.fetch(new Request('http://localhost/-/runs/double', request))
     expect(await response.json()).toMatchObject({ code: 'INVALID_ARGUMENT', details: { issues: [{ path: [] }] } })
@@ -264,7 +266,7 @@ function incompatibleTests(): void {
     ['a consumer', () => host({ consumers: [newer.consumer('all', { source: counterOf(newer) }, () => {})] })],
     ['a schedule', () => host({ schedules: [newer.schedule('s', { cron: '* * * * *', input: 1 }, doubleOf(newer))] })],
     ['a definition in testEntity', async () => testing.testEntity(counterOf(newer))],
-    ['a definition in expose', async () => own.expose(doubleOf(newer))],
+    ['a definition in expose', async () => own.expose(doubleOf(newer), { authorize: 'everybody' })],
     ['a client in createApp', async () => host({}, await connectWith(newer))],
     ['a client in migrate', async () => usersOf(own, 'users').migrate(await connectWith(newer))],
     [

@@ -42,8 +42,8 @@ export const httpOptions = {
   clientLimits: { perAddress: false } as const,
   authenticate: (request: Request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
-    expose(Room, { commands: ['open'], live: { views: ['world'], input: true } }),
-    expose(Lobby, { commands: ['open'], views: ['topic'] }),
+    expose(Room, { commands: ['open'], live: { views: ['world'], input: true }, authorize: 'everybody' }),
+    expose(Lobby, { commands: ['open'], views: ['topic'], authorize: 'everybody' }),
   ],
 }
 

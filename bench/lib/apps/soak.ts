@@ -24,6 +24,7 @@ export const Ticket = entity(
     events: { opened: (state, owner: string) => void Object.assign(state, { owner }) },
   },
   {
+    schemas: { open: [z.string()] },
     commands: {
       open: (ctx, owner: string) => ctx.emit('opened', owner),
       close: (ctx) => ctx.setTimer('remove', 200),
@@ -67,8 +68,8 @@ export const httpOptions = {
   clientLimits: { perAddress: false } as const,
   authenticate: (request: Request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
-    expose(Tally, { commands: ['add'], views: ['count', 'mine'] }),
-    expose(Ticket, { commands: ['open', 'close'], live: { views: ['world'], input: true } }),
-    exposeList(Ticket, 'byOwner', { prefix: ({ caller }) => [caller] }),
+    expose(Tally, { commands: ['add'], views: ['count', 'mine'], authorize: 'everybody' }),
+    expose(Ticket, { commands: ['open', 'close'], live: { views: ['world'], input: true }, authorize: 'everybody' }),
+    exposeList(Ticket, 'byOwner', { prefix: ({ caller }) => [caller], authorize: 'everybody' }),
   ],
 }

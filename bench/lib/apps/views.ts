@@ -55,7 +55,7 @@ export const httpOptions = {
   ...gameOptions,
   expose: [
     ...gameOptions.expose,
-    expose(List, { views: ['rows'] }),
-    expose(Swarm, { commands: ['open'], live: { views: ['sight'] } }),
+    expose(List, { views: ['rows'], authorize: 'everybody' }),
+    expose(Swarm, { commands: ['open'], live: { views: ['sight'] }, authorize: 'everybody' }),
   ],
 }

@@ -1,4 +1,5 @@
 import { entity, RejectedError } from 'holdfast/app'
+import { z } from 'zod'
 
 export const Counter = entity(
   'counter',
@@ -11,9 +12,10 @@ export const Counter = entity(
     },
   },
   {
+    schemas: { add: [z.int()] },
     commands: {
       add(ctx, by: number) {
-        if (!Number.isInteger(by) || by < 1) throw new RejectedError('NOT_POSITIVE')
+        if (by < 1) throw new RejectedError('NOT_POSITIVE')
         ctx.emit('added', by)
         return ctx.state.count
       },

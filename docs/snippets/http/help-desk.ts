@@ -43,7 +43,8 @@ export const Ticket = entity(
 export const exposed = [
   expose(Ticket, { commands: ['open'], views: ['status'], authorize: isOfTenant }),
   expose(Ticket, { commands: ['answer'], authorize: isAgent }),
-  expose(sla, { published: ['due'], authorize: isOfTenant }),
+  // A ticket starts its run without an owner, so that run has to be shared.
+  expose(sla, { published: ['due'], authorize: isOfTenant, sharedWith: isOfTenant }),
 ]
 
 /** Serves `/files/TICKET/NAME`. */

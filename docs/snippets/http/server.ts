@@ -8,7 +8,7 @@ const api = app.httpHandler({
   basePath: '/api',
   expose: [
     expose(Cart, { commands: ['add'], views: ['items'], authorize: ({ caller, id }) => caller === id }),
-    expose(quote),
+    expose(quote, { authorize: 'everybody' }),
   ],
   // Everybody is who they claim to be. A real server looks up a session cookie here.
   authenticate: (request) => new URL(request.url).searchParams.get('user'),

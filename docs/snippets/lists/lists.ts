@@ -1,12 +1,13 @@
-import { type App, defineApp, exposeList } from 'holdfast/app'
+import { type App, defineApp, exposeList, type HttpAccess } from 'holdfast/app'
 import { z } from 'zod'
 import { Auction, payment, tenantOf } from './auction.js'
 
 const Word = z.string().max(200).toLowerCase()
+const authorize = ({ caller }: HttpAccess) => caller !== null
 const lists = [
-  exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 20 }),
-  exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller] }),
-  exposeList(Auction, 'search', { schemas: [Word], prefix: ({ caller }, word) => [tenantOf(caller), word] }),
+  exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 20, authorize }),
+  exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller], authorize }),
+  exposeList(Auction, 'search', { schemas: [Word], prefix: ({ caller }, word) => [tenantOf(caller), word], authorize }),
 ]
 
 export const failedPayments = (app: App, tenant: string) =>

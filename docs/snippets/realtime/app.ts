@@ -1,4 +1,5 @@
 import { defineApp, entity, expose, fn } from 'holdfast/app'
+import { z } from 'zod'
 
 export const Poll = entity(
   'poll',
@@ -7,19 +8,20 @@ export const Poll = entity(
     events: { voted: ({ votes }, option: string) => void votes.set(option, (votes.get(option) ?? 0) + 1) },
   },
   {
+    schemas: { vote: [z.string().max(40)] },
     commands: { vote: (ctx, option: string) => ctx.emit('voted', option) },
     views: { votes: (state) => state.votes },
   },
 )
 
-export const spell = fn('spell', (ctx, word: string) => {
+export const spell = fn('spell', { input: z.string().max(40) }, (ctx, word) => {
   for (const letter of word) ctx.write(letter)
   return word.length
 })
 
 export default defineApp({
   expose: [
-    expose(Poll, { commands: ['vote'], views: ['votes'] }),
-    expose(spell, { operations: ['start', 'result', 'output'] }),
+    expose(Poll, { commands: ['vote'], views: ['votes'], authorize: 'everybody' }),
+    expose(spell, { operations: ['start', 'result', 'output'], authorize: 'everybody' }),
   ],
 })

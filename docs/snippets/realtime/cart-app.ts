@@ -2,6 +2,8 @@ import { defineApp, expose } from 'holdfast/app'
 import { cart } from '../workflows/messages.js'
 
 export default defineApp({
+  // A real app would verify the token, and not take it for the name.
+  authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
     expose(cart, {
       operations: ['start'],
@@ -9,6 +11,8 @@ export default defineApp({
       updates: ['pay'],
       published: ['items'],
       reuseId: 'ifEnded',
+      authorize: ({ caller }) => caller !== null,
+      authorizeId: ({ caller, id }) => id === caller,
     }),
   ],
 })

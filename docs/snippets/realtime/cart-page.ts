@@ -1,7 +1,7 @@
 import { connect } from 'holdfast/browser'
 import type config from './cart-app.js'
 
-export const client = connect<typeof config>('/')
+export const client = connect<typeof config>('/', { token: () => 'ann' })
 
 const run = await client.start('cart', undefined, { id: 'ann', signal: { name: 'add', data: 'lamp' } })
 run.watch('items', (items) => console.log(items))

@@ -28,5 +28,12 @@ export const Race = entity(
 export default defineApp({
   // A real app would verify the token, and not take it for the name.
   authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
-  expose: [expose(Race, { commands: ['join'], views: ['laps'], live: { views: ['positions'], input: true } })],
+  expose: [
+    expose(Race, {
+      commands: ['join'],
+      views: ['laps'],
+      live: { views: ['positions'], input: true },
+      authorize: ({ caller }) => caller !== null,
+    }),
+  ],
 })

@@ -1,4 +1,4 @@
-import { defineApp, expose, exposeList } from 'holdfast/app'
+import { defineApp, expose, exposeList, type HttpAccess } from 'holdfast/app'
 import { z } from 'zod'
 import { tenantOf } from '../lib/ids'
 import { Auction, wordsOf } from './auction'
@@ -8,6 +8,8 @@ import { logins } from './login-store'
 export { eraseUser } from './erase-user'
 export { payment } from './payment'
 export { Auction }
+
+const isLoggedIn = ({ caller }: HttpAccess) => caller !== null
 
 export default defineApp({
   async migrate(db) {
@@ -27,13 +29,24 @@ export default defineApp({
       views: ['page'],
       authorize: ({ caller, id }) => caller !== null && tenantOf(caller) === tenantOf(id),
     }),
-    exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 6 }),
+    exposeList(Auction, 'ending', {
+      prefix: ({ caller }) => [tenantOf(caller), 'open'],
+      limit: 6,
+      authorize: isLoggedIn,
+    }),
     exposeList(Auction, 'search', {
       schemas: [z.string().max(80)],
       prefix: ({ caller }, text) => [tenantOf(caller), wordsOf(text)[0] ?? ''],
       limit: 6,
       reverse: true,
+      authorize: isLoggedIn,
     }),
-    exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller], limit: 8, reverse: true }),
+    exposeList(Auction, 'byBidder', {
+      name: 'mine',
+      prefix: ({ caller }) => [caller],
+      limit: 8,
+      reverse: true,
+      authorize: isLoggedIn,
+    }),
   ],
 })

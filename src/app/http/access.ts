@@ -7,16 +7,17 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
 import type { ExpectedRun, Visitor } from '../model/entity/visitor.js'
+import { startedByOther } from '../model/workflow/commands/owner.js'
 import { runNotFound } from '../model/workflow/reducers/context.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
 import type { Ticket } from './admission/ticket.js'
 import type { ServiceState } from './exchange.js'
-import type { ExposeOptions, HttpAccess } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import { callAccessHook } from './hooks.js'
 import type { Login } from './login.js'
 import type { HttpHandlerOptions } from './options.js'
+import { type AccessRules, type HttpAccess, OPERATOR_OPERATIONS } from './rules.js'
 import { isReservedFor, isReservedId } from './run-ids.js'
 import type { Transport } from './transport.js'
 
@@ -31,7 +32,8 @@ export interface RequestSource {
   readBody?(): Promise<Buffer>
 }
 
-export interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenticate'> {
+export interface AccessPolicy extends Pick<HttpHandlerOptions, 'authenticate'> {
+  readonly rules: AccessRules
   /** Only a gateway with TLS has one. */
   readonly guard: GatewayGuard | null | undefined
   readonly type: string
@@ -40,21 +42,25 @@ export interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'a
 
 /** The server and the entity's host keep a feed's arguments in several forms. */
 const FEED_BYTES_PER_CHARACTER = 16
-const CHANGED_INPUT = 'authorize changed its input, which is only a copy; check the input, and refuse a wrong one'
+const CHANGED_INPUT = 'changed its input, which is only a copy; check the input, and refuse a wrong one'
 
-/** Every other operation concerns one run, and is subject to its owner. */
-const OWNERLESS_OPERATIONS = ['command', 'view', 'input', 'list']
+const FOR_OPERATORS = 'only users of the cluster are, at a gateway with TLS; or use the CLI or the console'
+const UNOWNED_RUN = 'start the run with an owner, or pass sharedWith to expose()'
+const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeId: ({ caller, id }) => id === caller'
 
-/** In an app with logins, this owner tells the runs of anonymous visitors from those of the app's own code. */
+/** This owner tells the runs of anonymous visitors from those of the app's own code, which have none. */
 const ANONYMOUS_OWNER = '(anonymous)'
 
 /**
- * Whose run a request concerns, from the caller's point of view. With `none`, ownership protects nothing. A `reserved` run
- * is missing too, but only this caller can start it.
+ * Whose runs a request concerns, from the caller's point of view. With `open`, that is no run, or one that the caller may
+ * use. With `app`, it is one that the app's own code has started without an owner. A `reserved` run is missing too, and
+ * only another caller can start it.
  */
-type Ownership = 'own' | 'foreign' | 'app' | 'none' | 'missing' | 'reserved'
+type Ownership = 'open' | 'foreign' | 'app' | 'missing' | 'reserved'
 
-export interface Action extends Omit<HttpAccess, 'caller' | 'address' | 'isOwner'> {
+export interface Action extends Omit<HttpAccess, 'caller' | 'address'> {
+  /** The action concerns an entity or a list of entities. Any other concerns runs, and is subject to their owners. */
+  readonly isOfEntity?: true
   /** The action reads a view that is computed for each caller. */
   readonly isPerCaller?: boolean
   /** Identifies the page of a list that the action reads. */
@@ -145,27 +151,47 @@ export class Access {
   }
 
   /**
-   * A run that does not exist yet may get any owner, so a request for it is authorized only once it does.
+   * Applies the one rule of all exposures: `authorize` must accept the request, and if it concerns a run that is not the
+   * caller's, so must `sharedWith`. A run that does not exist yet may get any owner, so a request for it is authorized only
+   * once it does.
    *
    * @throws HoldfastError `PERMISSION_DENIED`, or RejectedError `NOT_FOUND` if the run does not appear within `waitMs`.
    */
   authorize(action: Action, { waitMs }: { waitMs: number | null } = { waitMs: null }): Promise<void> {
     return onceStarted(this.shared.clock, waitMs, async () => {
+      const isForOperators = !action.isOfEntity && OPERATOR_OPERATIONS.includes(action.operation)
+      if (isForOperators && !this.#isClusterUser) throw this.#denial(action, FOR_OPERATORS)
       const ownership = await this.#ownershipOf(action)
-      if (!(await this.#isAuthorized(action, ownership))) {
-        const who = this.caller ?? 'an anonymous caller'
-        const problem = `${who} is not authorized for ${action.name ?? action.operation}`
-        const lacksRule = ownership === 'app' && this.#policy.authorize === undefined
-        const advice = lacksRule ? '; start the run with an owner, or pass authorize to expose()' : ''
-        throw new HoldfastError('PERMISSION_DENIED', problem + advice)
-      }
+      await this.#expectAccepted('authorize', action)
+      if (ownership === 'app') await this.#expectAccepted('sharedWith', action, UNOWNED_RUN)
+      if (ownership === 'foreign' || ownership === 'reserved') await this.#expectAccepted('sharedWith', action)
       if (ownership === 'missing' || ownership === 'reserved') throw runNotFound(action.id)
     })
   }
 
+  /**
+   * Checks that the caller may start a run under an id that it has chosen.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED`, or RejectedError `ALREADY_STARTED` if the id has somebody else's run.
+   */
+  async authorizeChosenId(start: Action): Promise<void> {
+    const { id } = start
+    await this.#expectAccepted('authorizeId', start, NO_CHOSEN_IDS)
+    // Starting this run would use up another caller's idempotency key.
+    if (isReservedId(id) && !isReservedFor(id, this.caller)) throw this.#denial(start)
+    // The host checks the owner too, but it would append its refusal to the log of that run.
+    const owner = await this.shared.readRunOwner(this.#policy.type, id)
+    if (owner !== undefined && owner !== this.runOwner) throw startedByOther(id)
+  }
+
   /** The owner of the runs that this caller starts. */
-  get runOwner(): string | null {
-    return this.caller ?? (this.#policy.authenticate === undefined ? null : ANONYMOUS_OWNER)
+  get runOwner(): string {
+    return this.caller ?? ANONYMOUS_OWNER
+  }
+
+  /** Returns what the app's hooks are told about an action. */
+  describe({ isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, listPage: _listPage, ...action }: Action): HttpAccess {
+    return { ...action, caller: this.caller, address: this.#exchange.ticket.address }
   }
 
   /** Describes the run for which this request has been authorized. */
@@ -233,44 +259,39 @@ export class Access {
     return { entity: `${this.#policy.type}/${id}`, view, bytes }
   }
 
-  async #ownershipOf({ id, operation }: Action): Promise<Ownership> {
-    const { authenticate, authorize, guard, type } = this.#policy
-    if (OWNERLESS_OPERATIONS.includes(operation)) return 'none'
-    // Without hooks, the callers at a gateway with TLS are users of the cluster, whose permissions cover all runs.
-    if (guard && authenticate === undefined && authorize === undefined && operation !== 'start') return 'none'
-    if (operation === 'start' && isReservedId(id)) return isReservedFor(id, this.caller) ? 'own' : 'foreign'
-    // The stored owner decides, because the app may start a run under any id that a visitor has made up.
-    const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(type, id)
-    if (owner === undefined && isReservedId(id)) return isReservedFor(id, this.caller) ? 'reserved' : 'foreign'
-    if (owner === undefined) return 'missing'
-    this.#run = { id, owner }
-    if (owner === ANONYMOUS_OWNER) return 'none'
-    if (owner === null) return authenticate === undefined ? 'none' : 'app'
-    return owner === this.caller ? 'own' : 'foreign'
+  /** Without `authenticate`, only the guard of a gateway with TLS can name a caller. */
+  get #isClusterUser(): boolean {
+    return this.#policy.authenticate === undefined && this.caller !== null
   }
 
-  async #isAuthorized(
-    { isPerCaller: _isPerCaller, listPage: _listPage, ...action }: Action,
-    ownership: Ownership,
-  ): Promise<boolean> {
-    const { authorize } = this.#policy
-    const isOwner = ownership === 'own' || ownership === 'reserved'
-    const isForeign = ownership === 'foreign'
-    // Starting the run would use up another caller's idempotency key.
-    if (isForeign && action.operation === 'start') return false
-    if (authorize === undefined) return !isForeign && ownership !== 'app'
-    const verdict = await callAccessHook(this.shared, 'authorize', async () => {
+  async #ownershipOf({ id, operation, isOfEntity }: Action): Promise<Ownership> {
+    if (isOfEntity) return 'open'
+    if (operation === 'list') return 'foreign'
+    // The stored owner decides, because the app may start a run under any id that a visitor has made up.
+    const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(this.#policy.type, id)
+    if (owner === undefined) return isReservedId(id) && !isReservedFor(id, this.caller) ? 'reserved' : 'missing'
+    this.#run = { id, owner }
+    if (owner === null) return 'app'
+    return owner === this.caller || owner === ANONYMOUS_OWNER ? 'open' : 'foreign'
+  }
+
+  /** @param advice - What the error says if the exposure has no such rule. */
+  async #expectAccepted(option: keyof AccessRules, action: Action, advice?: string): Promise<void> {
+    const rule = this.#policy.rules[option]
+    if (rule === 'everybody') return
+    if (rule === undefined) throw this.#denial(action, advice)
+    const verdict = await callAccessHook(this.shared, option, async () => {
       const hasChanged = watchForChanges(action.input)
-      const result = await authorize({
-        ...action,
-        caller: this.caller,
-        address: this.#exchange.ticket.address,
-        isOwner,
-      })
-      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', CHANGED_INPUT)
+      const result = await rule(this.describe(action))
+      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', `${option} ${CHANGED_INPUT}`)
       return result
     })
-    return verdict === true
+    if (verdict !== true) throw this.#denial(action)
+  }
+
+  #denial({ name, operation }: Action, advice?: string): HoldfastError {
+    const problem = `${this.caller ?? 'an anonymous caller'} is not authorized for ${name ?? operation}`
+    return new HoldfastError('PERMISSION_DENIED', advice === undefined ? problem : `${problem}; ${advice}`)
   }
 
   async #authenticate(): Promise<string | null> {

@@ -17,7 +17,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
       operationId: `${type}.call.${name}`,
       summary: `Call the command ${name}`,
       parameters: ['Idempotency-Key'],
-      body: { arguments: definition.commandSchemas.get(name) },
+      body: { arguments: definition.commandSchemas.get(name) ?? [] },
       statuses: [200],
     },
     serve: (context) => serveCommand(context, definition, name),

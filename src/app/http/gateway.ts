@@ -144,7 +144,7 @@ export class HttpGateway {
   #fetchContext(exchange: Exchange): FetchContext {
     const { app, db, guard } = this.#deps
     const { authenticate } = this.#options
-    const access = new Access(exchange, { guard, authenticate, type: '*', permission: 'call' })
+    const access = new Access(exchange, { guard, authenticate, type: '*', permission: 'call', rules: {} })
     return { app, db, address: exchange.ticket.address, authenticate: () => access.identify() }
   }
 }

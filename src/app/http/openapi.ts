@@ -59,14 +59,17 @@ function describeBody(schemas: Components, { body, operationId }: RouteDescripti
   if (body === undefined) return undefined
   if ('jsonSchema' in body) return { content: json(body.jsonSchema) }
   if ('fields' in body) return describeFields(schemas, operationId, Object.entries(body.fields))
-  if ('value' in body)
+  if ('value' in body) {
+    if (body.value === undefined) return undefined
     return { required: isRequired(body.value), content: json(addSchema(schemas, operationId, body.value, 'input')) }
-  if (body.arguments === undefined) return { content: json({ type: 'array' }) }
+  }
   return body.arguments.length === 0 ? undefined : describeArguments(schemas, operationId, body.arguments)
 }
 
 function describeFields(schemas: Components, operationId: string, fields: [string, Schema | undefined][]): object {
-  const properties = fields.map(([name, each]) => [name, addSchema(schemas, `${operationId}.${name}`, each, 'input')])
+  const properties = fields
+    .filter(([, each]) => each !== undefined)
+    .map(([name, each]) => [name, addSchema(schemas, `${operationId}.${name}`, each, 'input')])
   const required = fields.filter(([, each]) => isRequired(each)).map(([name]) => name)
   return {
     required: required.length > 0,

@@ -3,14 +3,13 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
-import { validateArguments } from '../model/entity/schema.js'
 import type { ViewDefinition } from '../model/entity/view.js'
 import type { OutputEvent, OutputOptions } from '../model/workflow/api/run-types.js'
 import type { AnyHandleOptions } from '../runtime/caller/handle.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
-import { validateCopy } from './hooks.js'
+import { validateClientArguments } from './inputs.js'
 
 /** Child runs are nested at most this deep. */
 const LINKS_MAX = 16
@@ -28,21 +27,20 @@ export async function prepareCommand(
   { id, name, args, idempotencyKey }: { id: string; name: string; args: unknown[]; idempotencyKey: string | undefined },
 ): Promise<() => Promise<unknown>> {
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
-  const schemas = definition.commandSchemas.get(name)
-  const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
+  const input = await validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
   const handle = callerHandle({ app, access }, definition.type, id).withOptions({ idempotencyKey })
   const call = () => handle[name]!(...args)
-  return () => access.change({ operation: 'command', id, name, input }, call)
+  return () => access.change({ operation: 'command', id, name, input, isOfEntity: true }, call)
 }
 
-/** Validates the arguments of a durable or live view, and returns what to authorize. A view without schemas takes none. */
+/** Validates the arguments of a durable or live view, and returns what to authorize. */
 export async function prepareView(
   { access }: OperationContext,
-  { name, schemas = [], isPerCaller }: ViewDefinition,
+  view: ViewDefinition,
   { id, args }: { id: string; args: unknown[] },
 ): Promise<Action> {
-  const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
-  return { operation: 'view', id, name, input, isPerCaller }
+  const input = await validateClientArguments(access, view, args)
+  return { operation: 'view', id, name: view.name, input, isOfEntity: true, isPerCaller: view.isPerCaller }
 }
 
 /** Returns a handle that acts in the name of the request's caller. */

@@ -96,7 +96,7 @@ export interface HttpHandlerOptions {
    */
   readonly maxStreamDuration?: Duration | undefined
   /**
-   * Serves an OpenAPI 3.1 description of the routes at `/-/openapi.json`.
+   * Serves an OpenAPI 3.1 description of the routes at `/-/openapi.json`, to everybody whom `authenticate` accepts.
    * @defaultValue false
    */
   readonly openapi?: boolean | undefined

@@ -4,7 +4,7 @@ import type { Schema } from '../../common/base/schema.js'
 import type { App } from '../model/app-types.js'
 import type { Access } from './access.js'
 import type { Exchange } from './exchange.js'
-import type { ExposeOptions } from './expose.js'
+import type { AccessRules } from './rules.js'
 
 /** What a route needs to serve one request. */
 export interface RouteContext {
@@ -18,8 +18,13 @@ export interface RouteContext {
   readonly basePath: string
 }
 
+/** A route with the rules of the exposure that it comes from. */
+export interface GuardedRoute extends Route {
+  readonly rules: AccessRules
+}
+
 /** One entry of the route table, from which both the router and the OpenAPI document are built. */
-export interface Route extends ExposeOptions {
+export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT'
   readonly path: string
   /** The entity type or workflow, on which the client needs `permission`. */
@@ -32,6 +37,8 @@ export interface Route extends ExposeOptions {
 export interface RouteDescription {
   readonly operationId: string
   readonly summary: string
+  /** The route only explains why it is closed, so the OpenAPI document leaves it out. */
+  readonly isClosed?: boolean
   readonly parameters?: readonly (
     | 'Idempotency-Key'
     | 'cursor'
@@ -47,7 +54,7 @@ export interface RouteDescription {
   /** The schemas of the array in the parameter `args`. */
   readonly viewArguments?: readonly Schema[] | undefined
   readonly body?:
-    | { readonly arguments: readonly Schema[] | undefined }
+    | { readonly arguments: readonly Schema[] }
     | { readonly value: Schema | undefined }
     | { readonly fields: Readonly<Record<string, Schema | undefined>> }
     | { readonly jsonSchema: object }

@@ -2,11 +2,9 @@
 
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Schema } from '../../common/base/schema.js'
 import { expectId } from '../model/entity/definition.js'
 import { isRecord } from '../model/entity/equality.js'
 import { RejectedError } from '../model/entity/outcome.js'
-import { validate } from '../model/entity/schema.js'
 import { expectLabels } from '../model/workflow/api/labels.js'
 import type { Run } from '../model/workflow/api/run-types.js'
 import type { Labels } from '../model/workflow/api/types.js'
@@ -16,7 +14,8 @@ import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose.js'
-import { callAccessHook, validateCopy } from './hooks.js'
+import { callAccessHook } from './hooks.js'
+import { validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -57,7 +56,7 @@ export async function prepareStart(
   const { shared, caller } = access
   const { key } = request
   const { given, message } = splitStartBody(request.body, request.signalName)
-  const input = await parse(access, 'the input', workflow.runSchemas.input, given)
+  const input = await validateClientValue(access, { what: 'the input', schema: workflow.runSchemas.input }, given)
   const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
   const signalAction = message && (await prepareSignal(access, workflow, id, message))
   // A generated id comes up again only in a repeat of the same request. With any policy, the handle of a chosen id stays
@@ -72,9 +71,11 @@ export async function prepareStart(
     id,
     async start() {
       if (signalAction !== undefined) await access.authorize(signalAction)
-      return access.change({ operation: 'start', id, input }, async () => {
-        const labels = labelsHook && (await callLabelsHook(access, () => labelsHook({ caller, id, input })))
-        const started = (await run.start(given, { ...options, labels })) as RunHandle
+      const action = { operation: 'start', id, input: input.parsed } as const
+      return access.change(action, async () => {
+        if (request.id !== '') await access.authorizeChosenId(action)
+        const labels = labelsHook && (await callLabelsHook(access, () => labelsHook(access.describe(action))))
+        const started = (await run.start(input.sent, { ...options, labels })) as RunHandle
         return started.expecting(access.expectedRun)
       })
     },
@@ -105,8 +106,9 @@ export async function queueUpdate(
 ): Promise<(waitMs?: number) => Promise<unknown>> {
   const { access } = context
   const { id, name, data, key } = update
-  const input = await parse(access, `the update ${name}`, exposed.workflow.runSchemas.updates.get(name)?.input, data)
-  const queue = () => handleFor(context, exposed, update).queueUpdate(name, data, key?.text)
+  const schema = exposed.workflow.runSchemas.updates.get(name)?.input
+  const { sent, parsed: input } = await validateClientValue(access, { what: `the update ${name}`, schema }, data)
+  const queue = () => handleFor(context, exposed, update).queueUpdate(name, sent, key?.text)
   const answer = await access.change({ operation: 'update', id, name, input }, queue)
   return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
 }
@@ -168,12 +170,9 @@ async function prepareSignal(
   { name, data, question }: Signal,
 ): Promise<Action> {
   if (question !== undefined) expectId('question', question)
-  const input = await parse(access, `the signal ${name}`, runSchemas.signals.get(name), data)
+  const schema = runSchemas.signals.get(name)
+  const { parsed: input } = await validateClientValue(access, { what: `the signal ${name}`, schema }, data)
   return { operation: 'signal', id, name, input, question }
-}
-
-function parse({ shared }: Access, what: string, schema: Schema | undefined, value: unknown) {
-  return validateCopy(shared, value, (copy) => validate(what, schema, copy))
 }
 
 /** A run recognizes a repeated change by itself. Its successor does not, so where ids are reused, their entity must. */

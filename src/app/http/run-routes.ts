@@ -11,12 +11,13 @@ import type { RunStatus } from '../model/workflow/api/types.js'
 import type { WorkflowDefinition } from '../model/workflow/definitions/definition.js'
 import { journalToJson } from '../model/workflow/rows/journal-file.js'
 import { toErrorResponse } from './errors.js'
-import { type Exposure, operationsOf, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import type { Exposure } from './expose.js'
 import { authorizedRun } from './operations.js'
 import { serveOutput } from './output-route.js'
 import { servePublished } from './published-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
+import { operationsOf, RUN_PERMISSIONS, type RunOperation } from './rules.js'
 import { type ExposedWorkflow, prepareStart, publicRunError, queueUpdate, sendSignal } from './run-operations.js'
 
 const WAIT_MS_MAX = 60_000
@@ -36,6 +37,8 @@ interface RunContext extends RouteContext, ExposedWorkflow {
 }
 
 interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
+  /** The route starts a run under the id in its path. */
+  readonly choosesId?: true
   serve(context: RunContext): Promise<void>
 }
 
@@ -45,12 +48,20 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
   const { priority, labels, reuseId } = exposure
   const startSignals = operations.includes('start') ? signals : []
   const { type } = workflow
-  const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
+  const hasChosenIds = exposure.authorizeId !== undefined
+  const toRoute = (
+    { method, path, serve, choosesId, ...description }: RunRoute,
+    permission: Route['permission'],
+  ): Route => ({
     method,
     path: `/-/runs/${type}${path}`,
     type,
     permission,
-    description: { ...description, operationId: `${type}.${description.operationId}` },
+    description: {
+      ...description,
+      operationId: `${type}.${description.operationId}`,
+      isClosed: choosesId === true && !hasChosenIds,
+    },
     serve: (context) =>
       serve({ ...context, workflow, operations, priority, labels, reuseId }).catch((error: unknown) => {
         if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
@@ -80,7 +91,14 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
     case 'start':
       return [
         { ...start, method: 'POST', path: '', operationId: 'start', parameters: ['wait', 'Idempotency-Key'] },
-        { ...start, method: 'PUT', path: '/:id', operationId: 'startWithId', parameters: ['wait', 'Idempotency-Key'] },
+        {
+          ...start,
+          method: 'PUT',
+          path: '/:id',
+          operationId: 'startWithId',
+          choosesId: true,
+          parameters: ['wait', 'Idempotency-Key'],
+        },
       ]
     case 'result':
       return [
@@ -127,9 +145,12 @@ function repairRoute(
       const input = parseValue('the body', await access.admit()) ?? {}
       // Destructuring a long string or array would create a property for each element.
       if (Object.getPrototypeOf(input) !== Object.prototype) throw invalidArgument('the body', input, 'a JSON object')
+      const fields = endsRun ? [] : Object.keys(REPAIR_FIELDS[operation])
+      const surplus = Object.keys(input).find((name) => !fields.includes(name))
+      if (surplus !== undefined) throw invalidArgument('a field of the body', surplus, fields.join(', ') || 'none')
       const { value, ...named } = input as { step: string; value?: unknown; force?: boolean }
       if (takesForce) expectOptions(named, { step: 'a string or undefined', force: 'true or false or undefined' })
-      else expectOptions(named, { step: endsRun ? 'a string or undefined' : 'a string' })
+      else if (!endsRun) expectOptions(named, { step: 'a string' })
       const call = () => {
         const run = authorizedRun({ app, access }, workflow.type, id)
         if (endsRun) return run[operation]()
@@ -167,6 +188,7 @@ function signalWithStartRoute({ runSchemas: { input, output, signals } }: Workfl
     method: 'POST',
     path: `/:id/signal-with-start/${name}`,
     operationId: `signalWithStart.${name}`,
+    choosesId: true,
     summary: `Send the signal ${name}, and first start the run if it does not exist`,
     parameters: ['wait', 'Idempotency-Key'],
     body: { fields: { input, data: signals.get(name) } },

@@ -21,7 +21,8 @@ import { entityRoutes } from './entity-routes.js'
 import { HttpError, notFound, toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
-import { type Exposure, expectSafeForVisitors } from './expose.js'
+import type { Exposure } from './expose.js'
+import { expectNoOperatorOperation } from './exposure-checks.js'
 import type { GatewayGuard } from './guard.js'
 import type { HookDeps } from './hooks.js'
 import { gatewayLimits } from './limits.js'
@@ -31,7 +32,7 @@ import { describeRoutes } from './openapi.js'
 import type { HttpHandlerOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
 import { decodeId, wantsStream } from './request.js'
-import { expectKnownParameters, type Route } from './route.js'
+import { expectKnownParameters, type GuardedRoute, type Route } from './route.js'
 import { runRoutes } from './run-routes.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './socket/port.js'
 import { SocketServer } from './socket/server.js'
@@ -72,7 +73,7 @@ type Responder = (exchange: Exchange) => Promise<void>
  * ordinary `App`, so it need not run on their host.
  */
 export class HttpService {
-  readonly routes: readonly Route[]
+  readonly routes: readonly GuardedRoute[]
   readonly basePath: string
   readonly assets: Assets | null
   readonly upgrades: SocketUpgrades
@@ -81,7 +82,7 @@ export class HttpService {
   readonly #options: HttpHandlerOptions
   readonly #origins: OriginPolicy
   readonly #sockets: SocketServer
-  readonly #router = new TrieRouter<Route>()
+  readonly #router = new TrieRouter<GuardedRoute>()
   readonly #exchanges = new Set<Exchange>()
   readonly #unsubscribe: (() => void) | undefined
   #phase: 'open' | 'lastRequests' | 'closed' = 'open'
@@ -138,7 +139,7 @@ export class HttpService {
 
   openapi(basePath = this.basePath): object {
     return describeRoutes(
-      this.routes.filter(({ type }) => type !== '*'),
+      this.routes.filter(({ type, description }) => type !== '*' && !description.isClosed),
       { title: this.#deps.name, basePath },
     )
   }
@@ -191,7 +192,7 @@ export class HttpService {
     const path = target.split('?', 1)[0]!.slice(basePath.length)
     const [found] = this.#router.match(method === 'HEAD' ? 'GET' : method, path)[0]
     if (found === undefined) return null
-    const [route, { id = '' }] = found as [Route, { id?: string }]
+    const [route, { id = '' }] = found as [GuardedRoute, { id?: string }]
     return async (exchange) => {
       const { app, guard } = this.#deps
       const { request } = exchange
@@ -295,12 +296,13 @@ export class HttpService {
     })
   }
 
-  #openApiRoute(): Route {
+  #openApiRoute(): GuardedRoute {
     return {
       method: 'GET',
       path: '/-/openapi.json',
       type: '*',
       permission: 'inspect',
+      rules: {},
       description: { operationId: 'openapi', summary: 'Describe the API', statuses: [200] },
       serve: async ({ exchange, access, basePath }) => {
         await access.admit()
@@ -326,14 +328,15 @@ export function checkHttpOptions(options: HttpHandlerOptions): void {
   void new HttpService({ limits: gatewayLimits, logger: silentLogger } as HttpDeps, options)
 }
 
-function routesOf(exposure: Exposure, at: number, { authenticate }: HttpHandlerOptions): Route[] {
+function routesOf(exposure: Exposure, at: number, options: HttpHandlerOptions): GuardedRoute[] {
   if (exposure?.definition === undefined) throw invalidArgument(`expose[${at}]`, exposure, 'the result of expose()')
-  if (isListExposure(exposure)) return [{ ...listRoute(exposure.list), authorize: exposure.authorize }]
-  if (authenticate !== undefined) expectSafeForVisitors(exposure)
+  return unguardedRoutesOf(exposure, options).map((route) => ({ ...route, rules: exposure }))
+}
+
+function unguardedRoutesOf(exposure: Exposure, { authenticate }: HttpHandlerOptions): Route[] {
+  if (isListExposure(exposure)) return [listRoute(exposure.list)]
   const definition = definitionOf(exposure.definition)
-  const routes =
-    definition.category === 'workflow'
-      ? runRoutes(workflowOf(definition), exposure)
-      : entityRoutes(definition, exposure)
-  return routes.map((route) => ({ ...route, authorize: exposure.authorize }))
+  if (definition.category !== 'workflow') return entityRoutes(definition, exposure)
+  if (authenticate !== undefined) expectNoOperatorOperation(definition.type, exposure)
+  return runRoutes(workflowOf(definition), exposure)
 }

@@ -14,6 +14,7 @@ const kinds = {
   'true or false': (value: unknown) => typeof value === 'boolean',
   'a string or an object': (value: unknown) => isString(value) || isObject(value),
   'a string or a number': (value: unknown) => isString(value) || Number.isFinite(value),
+  'a string or a function': (value: unknown) => isString(value) || typeof value === 'function',
   'a string or null': (value: unknown) => isString(value) || value === null,
   // Checks only the type. `durationMs` parses the value and checks its bounds.
   'a duration': (value: unknown) => isString(value) || typeof value === 'number',

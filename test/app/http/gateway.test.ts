@@ -50,15 +50,17 @@ const Box = entity(
       },
       echo: { perCaller: ({ caller }, text: string) => [caller, text] },
     },
-    schemas: { echo: [z.string()] },
+    schemas: { set: [z.unknown()], echo: [z.string()] },
   },
 )
 
-const EXPOSED = [expose(Box, { commands: ['set', 'reject', 'crash'], views: ['value', 'echo'] })]
+const EXPOSED = [
+  expose(Box, { commands: ['set', 'reject', 'crash'], views: ['value', 'echo'], authorize: 'everybody' }),
+]
 const Fake = entity(
   'a',
   { initialState: () => ({}), events: {} },
-  { commands: { fail() {}, slow() {} }, views: { c: () => 0 } },
+  { schemas: { fail: [z.string()] }, commands: { fail(_, _code: string) {}, slow() {} }, views: { c: () => 0 } },
 )
 
 const LONG = { timeout: 60_000, interval: 5 }
@@ -154,7 +156,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
       newRunId: () => '',
       app: { entity: () => handle, nowMs: () => 0 } as unknown as App,
     },
-    { expose: [expose(Fake, { commands: ['fail', 'slow'], views: ['c'] })], ...options },
+    { expose: [expose(Fake, { commands: ['fail', 'slow'], views: ['c'], authorize: 'everybody' })], ...options },
   )
   onTestFinished(() => gateway.close())
   const fire = (delayMs: number) => {

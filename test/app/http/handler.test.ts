@@ -10,6 +10,7 @@ import * as v from 'valibot'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import {
+  type Exposure,
   entity,
   expose,
   fn,
@@ -20,6 +21,7 @@ import {
   task,
 } from '../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { serveToClusterUser } from './cluster-users.js'
 import { Cart, eventsOf, openApp, post, STREAM } from './fixtures.js'
 
 const input = toStandardJsonSchema(v.object({ n: v.number() }))
@@ -30,10 +32,10 @@ const double = fn('double', { input, output: z.number(), shards: 1 }, (_, { n })
 const signals = { verdict: z.object({ ok: z.boolean() }) }
 const review = graph('review', { signals, shards: 1 }, (w) => w.waitForSignal('verdict'))
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('the password is hunter2')))
-const broken = graph('broken', { shards: 1 }, (w) => w.run(fail))
+const broken = graph('broken', { signals: { go: z.undefined() }, shards: 1 }, (w) => w.run(fail))
 const echo = task('echo', (_, text: string | undefined) => text ?? 'first')
 const echoing = graph('echoing', { shards: 1 }, (w) => w.run(echo, w.restartInput<string>('again')))
-const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })
+const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'], authorize: 'everybody' })
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -100,7 +102,12 @@ describe.each([
   /** Starts a server with the handler. Each test gets a cart of its own. */
   async function serve(cartId: string) {
     const authenticate = (_: Request, { user }: { user: string }) => user
-    const api = app.httpHandler({ basePath, expose: [CART, expose(double)], authenticate, cors })
+    const api = app.httpHandler({
+      basePath,
+      expose: [CART, expose(double, { authorize: 'everybody' })],
+      authenticate,
+      cors,
+    })
     onTestFinished(() => api.close())
     const url = await mount(api)
     return { api, url, cart: `${url}/api/cart/${name} ${cartId}` }
@@ -163,13 +170,27 @@ it('refuses a number that the JSON parser of Express has rounded', async () => {
 })
 
 it('serves and authorizes a restart', async () => {
-  const exposed = expose(echoing, { operations: ['restart'], authorize: ({ operation }) => operation === 'restart' })
+  const exposed = expose(echoing, {
+    operations: ['restart'],
+    authorize: ({ operation }) => operation === 'restart',
+    sharedWith: 'everybody',
+  })
   const run = await app.start(echoing)
   await run.result()
   const body = post({ step: 'again', value: 'second' })
-  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/restart`, body)
+  const { status } = await (await operatorOf(exposed))(`/-/runs/echoing/${run.id}/restart`, body)
   expect([status, await run.result()]).toEqual([200, 'second'])
 })
+
+/** Like `clientOf`, for a user of the cluster. */
+async function operatorOf(exposure: Exposure) {
+  const { url, close } = await serveToClusterUser(app, 'operator', [exposure])
+  onTestFinished(close)
+  return async (path: string, init?: RequestInit) => {
+    const response = await fetch(url + path, init)
+    return { status: response.status, json: JSON.parse(await response.text()) }
+  }
+}
 
 function clientOf(options: HttpHandlerOptions) {
   const api = app.httpHandler({ authenticate: ({ headers }) => headers.get('from'), ...options })
@@ -183,7 +204,7 @@ function clientOf(options: HttpHandlerOptions) {
 describe('access', () => {
   it('serves nothing by default, and of a workflow only start and result', async () => {
     for (const path of ['/cart/a/count', '/-/openapi.json']) expect((await clientOf({})(path)).status).toBe(404)
-    const request = clientOf({ expose: [expose(review)] })
+    const request = clientOf({ expose: [expose(review, { authorize: 'everybody' })] })
     const { id } = await app.start(review)
     for (const path of ['', `/${id}`]) expect((await request(`/-/runs/review${path}`)).status).toBe(405)
     expect((await request(`/-/runs/review/${id}/history`)).status).toBe(404)
@@ -192,17 +213,17 @@ describe('access', () => {
   })
 
   it('asks authorize on every route', async () => {
-    const operations = ['start', 'result', 'list', 'graph', 'history', 'cancel', 'terminate', 'retry'] as const
+    const operations = ['start', 'result', 'graph', 'history', 'cancel', 'terminate', 'retry'] as const
     const authorize = () => false
     const exposed = [
       expose(Cart, { commands: ['whoAmI'], views: ['count'], authorize }),
-      expose(broken, { operations, signals: ['go'], authorize }),
+      expose(broken, { operations, signals: ['go'], authorize, authorizeId: () => true }),
     ]
     const request = clientOf({ expose: exposed, openapi: true })
     const statuses = []
     for (const [path, methods] of Object.entries<object>((await request('/-/openapi.json')).json.paths))
       for (const method of Object.keys(methods)) statuses.push((await request(path, { method })).status)
-    expect(statuses).toEqual(Array(13).fill(403))
+    expect(statuses).toEqual(Array(12).fill(403))
   })
 
   it('gives authorize the caller, the id and the parsed input', async () => {
@@ -216,7 +237,6 @@ describe('access', () => {
         caller: 'ann',
         address: null,
         id: 'a b',
-        isOwner: false,
         operation: 'command',
         name: 'add',
         input: [{ quantity: 1 }],
@@ -225,8 +245,12 @@ describe('access', () => {
   })
 
   describe('to a run with a generated id', () => {
-    const options = { operations: ['start', 'result', 'cancel'], signals: ['verdict'] } as const
-    const isOwnerOrAdmin = expose(review, { authorize: ({ isOwner, caller }) => isOwner || caller === 'admin' })
+    const options = { operations: ['start', 'result', 'cancel'], signals: ['verdict'], authorize: 'everybody' } as const
+    const isOwnerOrAdmin = expose(review, {
+      authorize: 'everybody',
+      sharedWith: ({ caller }) => caller === 'admin',
+      authorizeId: () => true,
+    })
     let run: string
     beforeAll(async () => {
       const request = clientOf({ expose: [expose(review, options)] })
@@ -253,7 +277,7 @@ describe('access', () => {
       ['ann', 202],
       ['admin', 202],
       ['eve', 403],
-    ])('can be widened by authorize: %s gets %i', async (from, status) => {
+    ])('can be widened by sharedWith: %s gets %i', async (from, status) => {
       const request = clientOf({ expose: [isOwnerOrAdmin] })
       expect((await request(`${run}/result`, { headers: { from } })).status).toBe(status)
     })
@@ -265,19 +289,19 @@ describe('access', () => {
   })
 
   it("starts runs with the exposed priority, and the caller's name as their fairness key", async () => {
-    const request = clientOf({ expose: [expose(review, { priority: 2 })] })
+    const request = clientOf({ expose: [expose(review, { priority: 2, authorize: 'everybody' })] })
     const { json } = await request('/-/runs/review', post(undefined, { from: 'ann' }))
     expect(await app.getRun(review, json.id).graph()).toMatchObject({ priority: 2, fairnessKey: 'ann' })
   })
 
   it('does not reveal a result through wait', async () => {
-    const request = clientOf({ expose: [expose(double, { operations: ['start'] })] })
+    const request = clientOf({ expose: [expose(double, { operations: ['start'], authorize: 'everybody' })] })
     expect((await request('/-/runs/double?wait=1s', post({ n: 1 }))).status).toBe(403)
   })
 
   it('refuses mistakes in its options', () => {
     // @ts-expect-error The compiler finds this one too.
-    expect(() => expose(Cart, { commands: ['ad'] })).toThrow('cart has no command "ad"')
+    expect(() => expose(Cart, { commands: ['ad'], authorize: 'everybody' })).toThrow('cart has no command "ad"')
     expect(() => clientOf({ expose: [Cart as never] })).toThrow('the result of expose()')
     expect(() => clientOf({ expose: [CART, CART] })).toThrow('exposed twice')
     expect(() => clientOf({ publicOrigins: ['https://shop.example/'] })).toThrow('without a path')
@@ -302,7 +326,11 @@ describe('access', () => {
 })
 
 describe('schemas', () => {
-  const exposed = [CART, expose(double), expose(review, { operations: ['start', 'result'], signals: ['verdict'] })]
+  const exposed = [
+    CART,
+    expose(double, { authorize: 'everybody' }),
+    expose(review, { operations: ['start', 'result'], signals: ['verdict'], authorize: 'everybody' }),
+  ]
   it.each([
     ['/cart/a/add', [{ quantity: 'many' }], 'quantity'],
     ['/-/runs/double', { n: 'one' }, 'n'],
@@ -350,7 +378,14 @@ describe('schemas', () => {
 
   it('keep valid references in OpenAPI if they are recursive', () => {
     const tree: z.ZodType = z.array(z.lazy(() => tree))
-    const api = app.httpHandler({ expose: [expose(graph('tree', { input: tree }, () => {}))] })
+    const api = app.httpHandler({
+      expose: [
+        expose(
+          graph('tree', { input: tree }, () => {}),
+          { authorize: 'everybody' },
+        ),
+      ],
+    })
     const items = { $ref: '#/components/schemas/tree.start.input' }
     expect(api.openapi()).toMatchObject({ components: { schemas: { 'tree.start.input': { items } } } })
   })
@@ -358,7 +393,16 @@ describe('schemas', () => {
 
 describe('runs', () => {
   it('are started, signaled and awaited', async () => {
-    const request = clientOf({ expose: [expose(review, { operations: ['start', 'result'], signals: ['verdict'] })] })
+    const request = clientOf({
+      expose: [
+        expose(review, {
+          operations: ['start', 'result'],
+          signals: ['verdict'],
+          authorize: 'everybody',
+          authorizeId: () => true,
+        }),
+      ],
+    })
     const run = '/-/runs/review/r%2F1'
     expect((await request(`${run}/result`)).status).toBe(404)
     for (const wait of ['', '?wait=5ms']) {
@@ -370,14 +414,16 @@ describe('runs', () => {
   })
 
   it('can be cancelled', async () => {
-    const request = clientOf({ expose: [expose(review, { operations: ['cancel', 'result'], authorize: () => true })] })
+    const request = clientOf({
+      expose: [expose(review, { operations: ['cancel', 'result'], authorize: 'everybody', sharedWith: 'everybody' })],
+    })
     const run = `/-/runs/review/${(await app.start(review)).id}`
     expect((await request(`${run}/cancel`, post())).status).toBe(200)
     expect(await request(`${run}/result`)).toMatchObject({ status: 409, json: { code: 'CANCELLED' } })
   })
 
   it('start once per idempotency key and caller', async () => {
-    const request = clientOf({ expose: [expose(double)] })
+    const request = clientOf({ expose: [expose(double, { authorize: 'everybody' })] })
     const start = async (from: string, n = 1) =>
       (await request('/-/runs/double', post({ n }, { from, 'idempotency-key': 'any text é'.repeat(99) }))).json
     const { id } = await start('ann')
@@ -387,22 +433,25 @@ describe('runs', () => {
   })
 
   it.each([
-    ['double', 'FAILED'],
-    ['broken', 'STUCK'],
-  ])('of %s report %s without the exception', async (name, code) => {
-    const response = await clientOf({ expose: [expose(double), expose(broken)] })(
-      `/-/runs/${name}?wait=1m`,
-      post({ n: -1 }),
-    )
+    ['double', 'FAILED', { n: -1 }],
+    ['broken', 'STUCK', undefined],
+  ])('of %s report %s without the exception', async (name, code, input) => {
+    const response = await clientOf({
+      expose: [expose(double, { authorize: 'everybody' }), expose(broken, { authorize: 'everybody' })],
+    })(`/-/runs/${name}?wait=1m`, post(input))
     expect(response).toMatchObject({ status: 409, json: { code } })
     expect(JSON.stringify(response)).not.toContain('hunter2')
   })
 
   describe('that are stuck', () => {
     async function startStuckRun() {
-      const request = clientOf({
-        expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'], authorize: () => true })],
-      })
+      const request = await operatorOf(
+        expose(broken, {
+          operations: ['list', 'graph', 'history', 'complete'],
+          authorize: 'everybody',
+          sharedWith: 'everybody',
+        }),
+      )
       const run = await app.start(broken)
       await expect(run.result()).rejects.toThrow('STUCK')
       return { request, run, path: `/-/runs/broken/${run.id}` }

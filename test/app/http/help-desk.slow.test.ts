@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished
 import { z } from 'zod'
 import { exposed, serveFile, sla, Ticket } from '../../../docs/snippets/http/help-desk.js'
 import { generatedRunId } from '../../../src/app/http/run-ids.js'
-import { entity, expose, exposeList, fromNodeHandler, type RunningApp } from '../../../src/app/index.js'
+import { entity, expose, exposeList, fromNodeHandler, type RunningApp, workflow } from '../../../src/app/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { scenario } from '../runtime/entities/fixtures.js'
@@ -61,22 +61,28 @@ it.each([
   expect(responses.map(({ status }) => status)).toEqual(statuses)
 })
 
-describe.each(['signals', 'updates', 'published'])('an exposure that lists only %s', (kind) => {
-  const parts = { [kind]: ['due'] }
+const declared = workflow('sla', { signals: { due: z.date() }, updates: { due: {} } }, async () => {})
 
-  it('serves neither starts nor results', async () => {
-    const gateway = await openApp(cluster, { ...GATEWAY, expose: [expose(sla, { ...parts, authorize: () => true })] })
-    onTestFinished(() => gateway.close())
-    const socket = new Visitor(gateway.url!).openSocket()
-    const answers = [
-      await (await fetch(`${gateway.url}/-/runs/sla`, { method: 'POST' })).json(),
-      await (await fetch(`${gateway.url}/-/runs/sla/acme%3A1/result`)).json(),
-      await socket.ask('start', { type: 'sla', id: 'acme:2' }),
-      await socket.ask('result', { type: 'sla', id: 'acme:1' }),
-    ]
-    expect(answers).toMatchObject(Array(4).fill({ code: 'NOT_FOUND' }))
-  })
-})
+describe.each([{ signals: ['due'] }, { updates: ['due'] }, { published: ['due'] }] as const)(
+  'an exposure that lists only %j',
+  (parts) => {
+    it('serves neither starts nor results', async () => {
+      const gateway = await openApp(cluster, {
+        ...GATEWAY,
+        expose: [expose(declared, { ...parts, authorize: 'everybody' })],
+      })
+      onTestFinished(() => gateway.close())
+      const socket = new Visitor(gateway.url!).openSocket()
+      const answers = [
+        await (await fetch(`${gateway.url}/-/runs/sla`, { method: 'POST' })).json(),
+        await (await fetch(`${gateway.url}/-/runs/sla/acme%3A1/result`)).json(),
+        await socket.ask('start', { type: 'sla', id: 'acme:2' }),
+        await socket.ask('result', { type: 'sla', id: 'acme:1' }),
+      ]
+      expect(answers).toMatchObject(Array(4).fill({ code: 'NOT_FOUND' }))
+    })
+  },
+)
 
 it.each([
   ['the app', () => app.start(sla, undefined, { id: 'r1' }), 'r1', [403, 403, 403]],
@@ -90,8 +96,13 @@ it.each([
   ],
   ['a user', (url: string) => fetch(url, { method: 'PUT', headers: { from: AGENT } }), 'r3', [200, 403, 403]],
   ['a guest', (url: string) => fetch(url, { method: 'PUT' }), 'r4', [200, 200, 200]],
-])('without authorize, a run that %s has started is closed to all but its owners', async (_, start, id, statuses) => {
-  const exposure = expose(sla, { operations: ['start'], published: ['due'] })
+])('without sharedWith, a run that %s has started is closed to all but its owners', async (_, start, id, statuses) => {
+  const exposure = expose(sla, {
+    operations: ['start'],
+    published: ['due'],
+    authorizeId: () => true,
+    authorize: 'everybody',
+  })
   const gateway = await openApp(cluster, { ...GATEWAY, expose: [exposure] })
   onTestFinished(() => gateway.close())
   const url = `${gateway.url}/-/runs/sla/${id}`
@@ -105,14 +116,19 @@ it('no user can have the name that owns the runs of guests', async () => {
 })
 
 it("a page's types have the default operations only if no part is listed", () => {
-  const [bare, listed] = [expose(sla), expose(sla, { published: ['due'] })]
+  const [bare, listed] = [
+    expose(sla, { authorize: 'everybody' }),
+    expose(sla, { published: ['due'], authorize: 'everybody' }),
+  ]
   expectTypeOf<keyof NonNullable<typeof bare.api>['operations']>().toEqualTypeOf<'start' | 'result'>()
   expectTypeOf<keyof NonNullable<typeof listed.api>['operations']>().toBeNever()
   expect(() => app.httpHandler({ expose: [bare, listed] })).not.toThrow()
 })
 
 it('a list of null values is refused with a way to get one', () => {
-  expect(() => exposeList(CarelessTicket, 'queue', { prefix: [null as never] })).toThrow("store a value such as ''")
+  expect(() => exposeList(CarelessTicket, 'queue', { prefix: [null as never], authorize: 'everybody' })).toThrow(
+    "store a value such as ''",
+  )
 })
 
 describe('an attachment', () => {

@@ -12,7 +12,7 @@ it.skipIf(NGINX === undefined)("delivers each event and the site's own POST behi
   const app = await openApp(cluster, {
     entities: [Cart],
     http: '127.0.0.1:0',
-    expose: [expose(Cart, { commands: ['add'], views: ['count'] })],
+    expose: [expose(Cart, { commands: ['add'], views: ['count'], authorize: 'everybody' })],
     publicOrigins: [origin],
   })
   onTestFinished(() => app.close())

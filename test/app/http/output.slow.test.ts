@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
 import { expose, graph, type HttpHandlerOptions, type RunningApp, task } from '../../../src/app/index.js'
 import { RunHandle } from '../../../src/app/runtime/caller/run.js'
 import { HoldfastError } from '../../../src/client/index.js'
@@ -10,7 +11,9 @@ const say = task('say', { backoff: { initial: 1 } }, ({ write, attempt }, attemp
   for (const chunk of attempts[attempt - 1]!) write(chunk)
   if (attempt < attempts.length) throw new Error('no')
 })
-const chat = graph('chat', { shards: 1 }, (w, attempts: unknown[][]) => w.run(say, attempts))
+const chat = graph('chat', { shards: 1, input: z.array(z.array(z.unknown())) }, (w, attempts: unknown[][]) =>
+  w.run(say, attempts),
+)
 const waiting = graph('waiting', { shards: 1 }, (w) => {
   w.run(say, [['live']])
   return w.waitForSignal('go')
@@ -30,7 +33,9 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-const EXPOSED = [chat, waiting, grandparent].map((each) => expose(each, { operations: ['start', 'output'] }))
+const EXPOSED = [chat, waiting, grandparent].map((each) =>
+  expose(each, { operations: ['start', 'output'], authorize: 'everybody', sharedWith: 'everybody' }),
+)
 
 function get(path: string, headers: Record<string, string> = {}, options: Partial<HttpHandlerOptions> = {}) {
   const api = app.httpHandler({ expose: EXPOSED, ...options })
@@ -105,18 +110,27 @@ describe('GET /-/runs/NAME/ID/output', () => {
   })
 
   it.each([
-    { why: 'is not exposed by default', options: { expose: [expose(chat)] }, status: 404 },
+    { why: 'is not exposed by default', options: { expose: [expose(chat, { authorize: 'everybody' })] }, status: 404 },
     {
       why: 'asks authorize',
       options: {
-        expose: [expose(chat, { operations: ['output'], authorize: ({ operation }) => operation !== 'output' })],
+        expose: [
+          expose(chat, {
+            operations: ['output'],
+            authorize: ({ operation }) => operation !== 'output',
+            sharedWith: 'everybody',
+          }),
+        ],
       },
       status: 403,
     },
     {
       why: "hides another caller's run",
       id: `u${'0'.repeat(24)}_x`,
-      options: { authenticate: () => 'eve' },
+      options: {
+        authenticate: () => 'eve',
+        expose: [expose(chat, { operations: ['output'], authorize: 'everybody' })],
+      },
       status: 403,
     },
     { why: 'rejects a malformed position', query: '?after=7', status: 400 },

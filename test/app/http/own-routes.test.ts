@@ -162,7 +162,10 @@ describe('fetch', () => {
   })
 
   it('gets only what no exposed route or asset matches', async () => {
-    const { url } = await serve(() => new Response('own'), { assets, expose: [expose(Cart, { views: ['count'] })] })
+    const { url } = await serve(() => new Response('own'), {
+      assets,
+      expose: [expose(Cart, { views: ['count'], authorize: 'everybody' })],
+    })
     const responses = await Promise.all([fetch(url), fetch(`${url}/cart/b/count`), fetch(url, post())])
     expect(await Promise.all(responses.map((each) => each.text()))).toEqual(['home', '0\n', 'own'])
   })

@@ -94,7 +94,7 @@ describe.skipIf(CHROMIUM === undefined)('presence in Chromium', () => {
     cluster = await startLocalCluster({ nodes: 1 })
     app = await openApp(cluster, {
       entities: [Room],
-      expose: [expose(Room, { views: ['log'] })],
+      expose: [expose(Room, { views: ['log'], authorize: 'everybody' })],
       http: '127.0.0.1:0',
       assets: join(project.path, 'dist'),
       authenticate,

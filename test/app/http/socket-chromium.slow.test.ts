@@ -31,7 +31,7 @@ describe.skipIf(CHROMIUM === undefined)('in Chromium, after a login', () => {
     const own = await openApp(cluster, {
       ...site,
       entities: [Cart],
-      expose: [expose(Cart, { commands: ['whoAmI'] })],
+      expose: [expose(Cart, { commands: ['whoAmI'], authorize: 'everybody' })],
       cors: { origins: [allowed.url!], sockets: true },
       authenticate,
       fetch: () => new Response('welcome', { headers: { 'Set-Cookie': 'user=ann; HttpOnly' } }),

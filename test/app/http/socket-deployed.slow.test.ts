@@ -26,6 +26,7 @@ export const Cart = entity(
   'cart',
   { shards: 1, initialState: () => ({ count: 0 }), events: { added: (state, count) => (state.count += count) } },
   {
+    schemas: { add: [{ '~standard': { validate: (value) => ({ value }) } }] },
     commands: { add: (ctx, { quantity }) => (ctx.emit('added', quantity), ctx.state.count), whoAmI: (ctx) => ctx.caller },
     views: { count: (state) => state.count, label: () => '${label}' },
   },
@@ -40,7 +41,7 @@ export const Room = entity(
   },
 )
 export default defineApp({
-  expose: [expose(Room, { commands: ['open'], live: { views: ['ticks'] } }), expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'] })],
+  expose: [expose(Room, { commands: ['open'], live: { views: ['ticks'] }, authorize: 'everybody' }), expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'], authorize: 'everybody' })],
   authenticate: ${authenticate},
   cors: { origins: ['${FRIEND}'], sockets: true },
   publicOrigins: ['http://${nginxAddress}'],

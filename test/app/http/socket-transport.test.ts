@@ -18,7 +18,7 @@ import { Cart, openApp } from './fixtures.js'
 import { authenticate, connectPage, FRIEND, LONG, openRaw, socketSuite } from './socket-suite.js'
 
 const OPTIONS = {
-  expose: [expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })],
+  expose: [expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'], authorize: 'everybody' })],
   authenticate,
   cors: { origins: [FRIEND], sockets: true },
 }

@@ -54,7 +54,10 @@ function inSpan(name: string, action: () => Promise<unknown>): Promise<unknown> 
 it('one trace covers request, command, message, child run and task, across hosts and a restart', async () => {
   await open({ modules: [Order, Cart, pack] })
   const firstOwner = await open({ modules: [checkout, ship] })
-  const web = await open({ http: '127.0.0.1:0', expose: [expose(Order, { commands: ['place'] })] })
+  const web = await open({
+    http: '127.0.0.1:0',
+    expose: [expose(Order, { commands: ['place'], authorize: 'everybody' })],
+  })
   const traceId = 'ab'.repeat(16)
   await fetch(`${web.url}/order/1/place`, post([], { traceparent: `00-${traceId}-${'cd'.repeat(8)}-01` }))
   await expect.poll(() => spansNamed('message checkout.start'), { timeout: 60_000 }).toHaveLength(1)

@@ -1,7 +1,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { createHandler } from '../../../src/app/http/handler.js'
-import { entity, expose, type HttpAccess } from '../../../src/app/index.js'
+import { type AccessRule, entity, expose } from '../../../src/app/index.js'
 import type { Client } from '../../../src/browser/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { scenario, take } from '../runtime/entities/fixtures.js'
@@ -83,9 +83,10 @@ const EXPOSED_PATHS: Record<string, Path> = {
     new Promise((resolve, onError) => pageOf(world).watch(call, resolve, { onError })),
 }
 
-function atShow(body: (world: SocketWorld) => Promise<void>, authorize?: (access: HttpAccess) => boolean) {
+function atShow(body: (world: SocketWorld) => Promise<void>, authorize: AccessRule = 'everybody') {
   return scenario({ modules: [Show] }, async (fixture) => {
     const views = ['isFree', 'isMine', 'first', 'unchecked'] as const
+    // @ts-expect-error The compiler finds the parameter of `unchecked`, which JavaScript cannot see because of its default.
     const world = new SocketWorld(fixture, { expose: [expose(Show, { views, live: { views }, authorize })] })
     await world.startServer()
     await fixture.app.entity(Show, 'a').open()
@@ -149,7 +150,8 @@ describe('a view that expects the caller after the state', () => {
 
   it.each([{ views: ['hand'] }, { live: { views: ['hand'] } }] as const)('cannot be exposed with %j', (options) => {
     const Table = entity('table', model, { commands: {}, views, live: { initialState: () => ({}), tick() {}, views } })
-    expect(() => expose(Table, options)).toThrow('write hand: { perCaller:')
+    // @ts-expect-error The compiler finds the missing schema too.
+    expect(() => expose(Table, { ...options, authorize: 'everybody' })).toThrow('write hand: { perCaller:')
   })
 
   it('does not take the schemas of a command with the same name', () => {

@@ -21,7 +21,8 @@ async function evaluate(name: string, edition: number, { db = cluster.db, copy =
   const render = copy.fn('render', () => edition)
   const logger = { debug() {}, info() {}, warn: vi.fn(), error() {} }
   const settings = { name, modules: [Page, render], timeout: '1m', watchdogTimeout: 0, logger } as const
-  const expose = options.http === undefined ? undefined : [copy.expose(Page, { commands: ['edition'] })]
+  const expose =
+    options.http === undefined ? undefined : [copy.expose(Page, { commands: ['edition'], authorize: 'everybody' })]
   const app = await copy.createApp(db, { ...settings, ...(expose && { expose }), ...options })
   onTestFinished(() => app.close())
   return Object.assign(app, { logger })

@@ -4,9 +4,19 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { vi } from 'vitest'
+import { z } from 'zod'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
-import { expose, RUN_PERMISSIONS, type RunOperation } from '../../../src/app/http/expose.js'
-import { type CreateAppOptions, createApp, entity, graph, NonRetryableError, task } from '../../../src/app/index.js'
+import { expose } from '../../../src/app/http/expose.js'
+import { RUN_PERMISSIONS, type RunOperation } from '../../../src/app/http/rules.js'
+import {
+  type CreateAppOptions,
+  createApp,
+  entity,
+  graph,
+  NonRetryableError,
+  task,
+  workflow,
+} from '../../../src/app/index.js'
 import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
@@ -37,13 +47,23 @@ export const fails = task('fails', () => {
 })
 export const waiting = graph('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
 
+/** A gateway takes only the name and the schemas from a definition. This one has every part that can be exposed. */
+const exposable = workflow(
+  'waiting',
+  { input: z.boolean().optional(), signals: { go: z.unknown() }, updates: { go: {} } },
+  async () => {},
+)
+
 const EXPOSED = [
-  expose(Box, { commands: ['add'], views: ['n'] }),
-  expose(waiting, {
+  expose(Box, { commands: ['add'], views: ['n'], authorize: 'everybody' }),
+  expose(exposable, {
     operations: Object.keys(RUN_PERMISSIONS) as RunOperation[],
     signals: ['go'],
     updates: ['go'],
     published: ['go'],
+    sharedWith: 'everybody',
+    authorizeId: () => true,
+    authorize: 'everybody',
   }),
 ]
 

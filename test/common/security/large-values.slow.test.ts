@@ -21,7 +21,11 @@ beforeAll(async () => {
     reader: ['read:["files",*]'],
   })
   const db = await fixture.as('host-app')
-  host = await fixture.open(db, { modules: [report, size], http: '127.0.0.1:0', expose: [expose(report)] })
+  host = await fixture.open(db, {
+    modules: [report, size],
+    http: '127.0.0.1:0',
+    expose: [expose(report, { operations: ['result'], authorize: 'everybody', sharedWith: 'everybody' })],
+  })
   await fixture.open(db, { modules: [produce, digest] })
   await host.invoke(report, 2 * MiB, { id: 'done' })
 })

@@ -7,7 +7,10 @@ import { Cart } from '../../app/http/fixtures.js'
 import { connectPage, FRIEND, postWithH2c } from '../../app/http/socket-suite.js'
 import { TlsFixture } from './fixture.js'
 
-const OPTIONS = { expose: [expose(Cart, { commands: ['add', 'whoAmI'] })], cors: { origins: [FRIEND], sockets: true } }
+const OPTIONS = {
+  expose: [expose(Cart, { commands: ['add', 'whoAmI'], authorize: 'everybody' })],
+  cors: { origins: [FRIEND], sockets: true },
+}
 const fixture = new TlsFixture()
 let app: RunningApp
 

@@ -77,7 +77,7 @@ export function nestSuite(): void {
       readPage('guides/testing.md'),
     )!
     await project.run(`npx --yes @nestjs/cli@11 new my-app --package-manager npm --strict --skip-install </dev/null
-      cd my-app; ${install} ${TARBALLS.sdk} ${TARBALLS.server}`)
+      cd my-app; ${install} ${TARBALLS.sdk} ${TARBALLS.server} zod`)
     const json = JSON.parse(readFileSync(join(project.path, 'my-app/package.json'), 'utf8'))
     project.write('my-app/package.json', JSON.stringify({ ...json, jest: { ...json.jest, ...JSON.parse(config!) } }))
     project.copy('docs/snippets/entities/counter.ts', 'my-app/src/counter.ts')

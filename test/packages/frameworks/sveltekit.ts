@@ -12,7 +12,7 @@ const FILES = {
 import { defineApp, expose } from 'holdfast/app'
 import { Counter } from './counter'
 export { Counter }
-export default defineApp({ authenticate: () => null, expose: [expose(Counter, { views: ['count'] })] })`,
+export default defineApp({ authenticate: () => null, expose: [expose(Counter, { views: ['count'], authorize: 'everybody' })] })`,
 
   'src/lib/index.ts': `
 import { connect } from 'holdfast/browser'
@@ -50,7 +50,7 @@ export function svelteKitSuite(): void {
   beforeAll(async () => {
     project = new Project()
     await project.run(`npx --yes sv@0.17 create my-app --template minimal --types ts --no-add-ons --no-install </dev/null
-      cd my-app; npm install ${TARBALLS.sdk} ${TARBALLS.server}; npm run prepare`)
+      cd my-app; npm install ${TARBALLS.sdk} ${TARBALLS.server} zod; npm run prepare`)
     for (const [name, text] of Object.entries(FILES)) project.write(`my-app/${name}`, text)
     project.copy('docs/snippets/entities/counter.ts', 'my-app/backend/counter.ts')
     const config = readFileSync(join(project.path, 'my-app/vite.config.ts'), 'utf8')

@@ -15,6 +15,8 @@ const Counter = entity(
   'counter',
   { shards: 2, initialState: () => ({ count: 0 }), events: { added: (state, by: number) => (state.count += by) } },
   {
+    // The smoke test runs in projects that have no schema library.
+    schemas: { add: [{ '~standard': { validate: (value: unknown) => ({ value: Number(value) }) } }] },
     commands: {
       add(ctx, by: number) {
         ctx.emit('added', by)
@@ -70,7 +72,7 @@ async function apps() {
 }
 
 async function http() {
-  const exposed = [expose(Counter, { commands: ['add'] })]
+  const exposed = [expose(Counter, { commands: ['add'], authorize: 'everybody' })]
   const app = await createApp(db, { name, entities: [Counter], http: '127.0.0.1:0', expose: exposed })
   const headers = { 'content-type': 'application/json' }
   const response = await fetch(`${app.url}/counter/a/add`, { method: 'POST', headers, body: '[5]' })

@@ -50,7 +50,7 @@ export class CoinWorkload implements Workload {
   }
 
   exposures() {
-    return [expose(this.#match(1), { live: { views: ['mine'], input: true } })]
+    return [expose(this.#match(1), { live: { views: ['mine'], input: true }, authorize: 'everybody' })]
   }
 
   async prepare(app: App): Promise<void> {

@@ -1,3 +1,4 @@
+import { z } from 'zod'
 import { entity, expose, type HttpAccess, RejectedError } from '../../../src/app/index.js'
 import type { Clock } from '../../../src/common/base/ports.js'
 import type { Ledger } from '../entities/ledger.js'
@@ -14,6 +15,7 @@ const Board = entity(
     events: { added: (state, id: string) => void state.items.push(id) },
   },
   {
+    schemas: { add: [z.string(), z.boolean()] },
     commands: {
       add(ctx, id: string, isRejected: boolean) {
         if (isRejected) throw new RejectedError('NO')

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { z } from 'zod'
 import { type App, expose, fn } from '../../../src/app/index.js'
 import type { ClientError } from '../../../src/browser/index.js'
 import type { Ledger } from '../entities/ledger.js'
@@ -27,7 +28,7 @@ export class OutputWorkload implements Workload {
 
   constructor(world: World) {
     this.#world = world
-    this.#count = fn('count', { shards: 1, maxAttempts: 100 }, async (ctx, start: number) => {
+    this.#count = fn('count', { input: z.int(), shards: 1, maxAttempts: 100 }, async (ctx, start: number) => {
       this.#runsByStart.set(start, (this.#runsByStart.get(start) ?? new Set<string>()).add(ctx.runId))
       for (let chunk = 0; chunk < CHUNKS; chunk++) {
         await world.sleep(400)
@@ -42,7 +43,7 @@ export class OutputWorkload implements Workload {
   }
 
   exposures() {
-    return [expose(this.#count, { operations: ['start', 'result', 'output'] })]
+    return [expose(this.#count, { operations: ['start', 'result', 'output'], authorize: 'everybody' })]
   }
 
   play(page: Page): void {

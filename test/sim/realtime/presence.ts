@@ -40,7 +40,7 @@ export class PresenceWorkload implements Workload {
   }
 
   exposures() {
-    return [expose(this.#room(1), { views: ['inside'] })]
+    return [expose(this.#room(1), { views: ['inside'], authorize: 'everybody' })]
   }
 
   async prepare(app: App): Promise<void> {

@@ -9,12 +9,13 @@ const { graph, workflow } = 'graph' in sdk ? sdk : { graph: sdk.workflow, workfl
 
 const RETRY_FOREVER = { maxAttempts: 1_000, backoff: { initial: '10s', factor: 1 } }
 const FEW_SHARDS = { shards: 2 }
+const ANY_VALUE = { '~standard': { version: 1, vendor: 'none', validate: (value) => ({ value }) } }
 
 /** The next release sets this. */
 export const bugs = { areFixed: false }
 
 export const customers = table('customers', {
-  schema: { '~standard': { version: 1, vendor: 'none', validate: (value) => ({ value }) } },
+  schema: ANY_VALUE,
   key: ['id'],
   indexes: { byEmail: { on: ['email'], unique: true }, byCity: { on: ['city'] } },
 })
@@ -37,6 +38,7 @@ const accountModel = {
 }
 
 const accountBehavior = {
+  schemas: { deposit: [ANY_VALUE, ANY_VALUE] },
   commands: {
     deposit(ctx, amount, note = '') {
       if (ctx.state.isFrozen) throw new RejectedError('FROZEN')
@@ -154,5 +156,6 @@ export default defineApp({
   maxHosts: 1,
   migrate: (db) => customers.migrate(db),
   authenticate: () => null,
-  expose: [expose(Account, { commands: ['deposit'], views: ['balance'] })],
+  // 0.4.0 takes only a function as a rule.
+  expose: [expose(Account, { commands: ['deposit'], views: ['balance'], authorize: () => true })],
 })

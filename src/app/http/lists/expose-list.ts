@@ -10,7 +10,9 @@ import { expectSchema, type Schema } from '../../../common/base/schema.js'
 import { definitionOf, expectName } from '../../model/entity/definition.js'
 import type { Indexed, IndexRow, IndexValues } from '../../model/entity/indexes/types.js'
 import type { Entity } from '../../model/entity/types.js'
-import type { ExposeOptions, Exposure } from '../expose.js'
+import type { Exposure } from '../expose.js'
+import type { AccessTo } from '../exposure-types.js'
+import { type AccessRule, expectRule } from '../rules.js'
 import { expectPrefix, type ListExposure } from './definition.js'
 
 /**
@@ -32,7 +34,12 @@ export interface ExposeListOptions<
   Prefix extends readonly unknown[] = readonly unknown[],
   Schemas extends readonly Schema[] = readonly Schema[],
   Name extends string = string,
-> extends ExposeOptions {
+> {
+  /**
+   * Who may read the list, and with which arguments. They see all rows within their `prefix`, whatever the rule of the
+   * entity's own `expose` says about each id.
+   */
+  readonly authorize: AccessRule<NoInfer<AccessTo<'list', Name, Readonly<ParsedArguments<Schemas>>>>>
   /**
    * The values of the index's leading fields. A client sees no row outside them, and `[]` shows it the whole index. A
    * function must be synchronous, and depend only on its parameters. The request fails if it returns no value, or a null
@@ -63,9 +70,9 @@ export interface ExposeListOptions<
 
 /**
  * Serves a part of an index as a list, which clients query, page through and watch like a view. Its rows have the
- * entity's id and all fields of the index. The `authorize` of the entity's own `expose` does not apply to it.
+ * entity's id and all fields of the index, so a list has to say for itself who may read them.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if there is no such index, or an option is invalid.
+ * @throws HoldfastError `INVALID_ARGUMENT` if `authorize` is missing, there is no such index, or an option is invalid.
  * @example
  * ```ts
  * const Note = entity(
@@ -73,7 +80,7 @@ export interface ExposeListOptions<
  *   { initialState: () => ({ author: '' }), events: {}, indexes: { byAuthor: { on: ['author'] } } },
  *   { commands: {} },
  * )
- * exposeList(Note, 'byAuthor', { name: 'mine', prefix: ({ caller }) => [caller] })
+ * exposeList(Note, 'byAuthor', { name: 'mine', prefix: ({ caller }) => [caller], authorize: ({ caller }) => caller !== null })
  * ```
  */
 export function exposeList<
@@ -119,7 +126,7 @@ export function exposeList(
     name: 'a string or undefined',
     limit: 'a positive integer or undefined',
     reverse: 'true or false or undefined',
-    authorize: 'a function or undefined',
+    authorize: 'a string or a function or undefined',
   })
   const { prefix, schemas = [], name = indexName, limit = PAGE_ROWS, reverse = false, authorize } = options
   expectName('the name of the list', name)
@@ -127,7 +134,8 @@ export function exposeList(
   if (typeof prefix !== 'function') expectPrefix(index, prefix)
   else if (prefix.length - 1 > schemas.length)
     throw invalidArgument('the number of schemas', schemas.length, 'one for each parameter of prefix after the first')
+  expectRule(`the list ${name} of ${definition.type}`, 'authorize', authorize, '({ caller }) => caller !== null')
   const list = { definition, index, name, prefix, schemas, limit: pageLimitOf({ limit }), reverse }
-  const exposure: ListExposure = { definition, authorize, list }
+  const exposure: ListExposure = { definition, authorize: authorize as AccessRule, list }
   return exposure
 }

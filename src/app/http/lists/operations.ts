@@ -5,13 +5,13 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
-import { validateArguments } from '../../model/entity/schema.js'
 import { cloneValue, encode, encodeChecked, expectSynchronous } from '../../model/entity/values.js'
 import { viewKeyOf } from '../../runtime/base/view-key.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { listNotReadyError } from '../../runtime/host/lists/watched-page.js'
 import type { Access, Action } from '../access.js'
-import { callSynchronously, validateCopy } from '../hooks.js'
+import { callSynchronously } from '../hooks.js'
+import { validateClientArguments } from '../inputs.js'
 import type { OperationContext } from '../operations.js'
 import { expectPrefix, type ListDefinition } from './definition.js'
 
@@ -40,14 +40,14 @@ export async function prepareList(
   list: ListDefinition,
   { args, cursor }: { args: unknown[]; cursor: string | null },
 ): Promise<PreparedList> {
-  const { definition, index, name, schemas, limit, reverse } = list
+  const { definition, index, name, limit, reverse } = list
   access.admitListPage(limit)
-  const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
-  const query = { prefix: prefixFor(access, list, input as unknown[]), limit, reverse, cursor }
+  const input = await validateClientArguments(access, list, args)
+  const query = { prefix: prefixFor(access, list, input), limit, reverse, cursor }
   // The id only picks a host. It is the same for all viewers of a page, whoever they are, so that they share its feed.
   const id = viewKeyOf({ view: index.name, args: encodeChecked('the query', query, appLimits) })
   return {
-    action: { operation: 'list', id: '', name, input, listPage: id },
+    action: { operation: 'list', id: '', name, input, isOfEntity: true, listPage: id },
     target: { type: definition.type, id, view: [index.name, signatureOf(index), query], isLive: false, isList: true },
     async read() {
       const page = await app

@@ -4,8 +4,8 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import type { ExposeOptions } from '../expose.js'
 import { expectArguments, scopedKey, valueFromClient } from '../request.js'
+import type { AccessRules } from '../rules.js'
 import type { SocketRequest } from './request.js'
 
 /** An older key would make an entity search much of its log. */
@@ -14,11 +14,12 @@ const KEY_AGE_MS_MAX = 120_000
 const KEY_AHEAD_MS_MAX = 100
 
 /** One kind of request to one exposed name. */
-export interface Endpoint extends ExposeOptions {
+export interface Endpoint {
   readonly op: string
   readonly type: string
   readonly name?: string
   readonly permission: AppVerb
+  readonly rules: AccessRules
   /** A change waits for the one that it names as its predecessor. */
   readonly isChange?: boolean
   /** The request is a watch of an entity that tracks presence. */
@@ -27,7 +28,7 @@ export interface Endpoint extends ExposeOptions {
   serve(request: SocketRequest): Promise<unknown>
 }
 
-export type OwnEndpoint = Omit<Endpoint, 'type'>
+export type OwnEndpoint = Omit<Endpoint, 'type' | 'rules'>
 
 /** The type and name have matched an endpoint, so only the id is left to validate. */
 export function targetOf({ message: { type, id, name } }: SocketRequest): { type: string; id: string; name: string } {

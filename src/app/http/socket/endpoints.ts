@@ -1,7 +1,7 @@
 /** The requests that a socket accepts. Each passes the same checks as its HTTP route. */
 
 import type { RequestFields } from '../../../browser/protocol.js'
-import type { HoldfastError } from '../../../common/base/errors.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, handlerOf } from '../../model/entity/definition.js'
 import { liveViewOf } from '../../model/entity/live/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
@@ -21,10 +21,23 @@ export function endpointKey({ op, type, name }: Pick<RequestFields, 'op' | 'type
   return JSON.stringify([op, type, name])
 }
 
+/** Returns the endpoints of all exposures, by their keys. */
+export function endpointTable(exposures: readonly Exposure[]): Map<string, Endpoint> {
+  const table = new Map<string, Endpoint>()
+  for (const endpoint of exposures.flatMap(endpointsOf)) {
+    const { op, type, name = op } = endpoint
+    // The rule of one of the two would be ignored. Live views and inputs have no HTTP route that would show the conflict.
+    if (table.has(endpointKey(endpoint)))
+      throw new HoldfastError('INVALID_ARGUMENT', `${name} of ${type} is exposed twice; remove one`)
+    table.set(endpointKey(endpoint), endpoint)
+  }
+  return table
+}
+
 export function endpointsOf(exposure: Exposure): Endpoint[] {
   const definition = definitionOf(exposure.definition)
   const endpoints = ownEndpointsOf(definition, exposure)
-  return endpoints.map((endpoint) => ({ ...endpoint, type: definition.type, authorize: exposure.authorize }))
+  return endpoints.map((endpoint) => ({ ...endpoint, type: definition.type, rules: exposure }))
 }
 
 function ownEndpointsOf(definition: EntityDefinition, exposure: Exposure): OwnEndpoint[] {

@@ -20,7 +20,7 @@ export async function serveInput(request: SocketRequest, definition: EntityDefin
     const advice = "the server's authenticate must return a name, and after a login the page must call reconnect()"
     throw new HoldfastError('PERMISSION_DENIED', `an anonymous caller cannot set an input; ${advice}`)
   }
-  await request.authorizeStream({ operation: 'input', id: address.id })
+  await request.authorizeStream({ operation: 'input', id: address.id, isOfEntity: true })
   if (signal.aborted) return
   onAbort(signal, () => session.presence.setInput(address, null))
   let isFirst = true

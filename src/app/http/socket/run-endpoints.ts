@@ -8,8 +8,9 @@ import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/e
 import { sizeOf } from '../../model/entity/patch/json-size.js'
 import type { WorkflowDefinition } from '../../model/workflow/definitions/definition.js'
 import type { Action } from '../access.js'
-import { type Exposure, operationsOf, RUN_PERMISSIONS } from '../expose.js'
+import type { Exposure } from '../expose.js'
 import { authorizedRun, openOutput, publicFieldsOf } from '../operations.js'
+import { operationsOf, RUN_PERMISSIONS } from '../rules.js'
 import {
   cancelRun,
   type ExposedWorkflow,
@@ -134,6 +135,8 @@ function publishedActionOf(request: SocketRequest): Action {
 }
 
 function serveCancel(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
+  const body = bodyOf(request) ?? null
+  if (body !== null) throw invalidArgument('the body', body, 'none, because cancel takes no arguments')
   return cancelRun(request, exposed, { id: targetOf(request).id, key: keyOf(request) })
 }
 

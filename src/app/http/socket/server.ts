@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HttpHandlerOptions } from '../options.js'
-import { endpointKey, endpointsOf } from './endpoints.js'
+import { endpointTable } from './endpoints.js'
 import { FlushQueue } from './flush-queue.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { MOVE_SPREAD_MS, type SessionDeps, SocketSession } from './session.js'
@@ -24,7 +24,7 @@ export class SocketServer {
 
   constructor(deps: SocketServerDeps, { expose = [], authenticate }: HttpHandlerOptions) {
     const { app, shared, random, guard, tracer } = deps
-    const endpoints = new Map(expose.flatMap(endpointsOf).map((endpoint) => [endpointKey(endpoint), endpoint]))
+    const endpoints = endpointTable(expose)
     const flushes = new FlushQueue(shared.clock)
     this.#deps = {
       app,

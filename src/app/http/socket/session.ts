@@ -290,7 +290,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 
   #newAccess(
-    endpoint: Pick<Endpoint, 'type' | 'permission' | 'authorize'> = { type: '*', permission: 'view' },
+    endpoint: Pick<Endpoint, 'type' | 'permission' | 'rules'> = { type: '*', permission: 'view', rules: {} },
     viewArguments = '',
   ): Access {
     const { shared, guard, authenticate } = this.#deps

@@ -21,7 +21,17 @@ import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import type { EntityCategory } from './rows.js'
 import { schemaMap } from './schema.js'
 import { isTimerHandlerName, parseTimerName } from './timers.js'
-import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
+import type {
+  Commands,
+  Context,
+  Entity,
+  EntityBehavior,
+  EntityModel,
+  LiveTypes,
+  Reducers,
+  Views,
+  WithSchemas,
+} from './types.js'
 import { type ViewDefinition, viewMap } from './view.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
@@ -129,13 +139,18 @@ export function entity<
   LV extends Views<W> = Views<W>,
   Type extends string = string,
   const X = unknown,
+  Checked extends keyof C | keyof V = never,
+  LiveChecked extends keyof LV = never,
 >(
   type: Type,
   // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
   // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
   model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
-  behavior: EntityBehavior<S, E, C, V, W, I, LV>,
-): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X>
+  behavior: EntityBehavior<S, E, C, V, W, I, LV> & {
+    readonly schemas?: { readonly [Name in Checked]?: unknown }
+    readonly live?: { readonly schemas?: { readonly [Name in LiveChecked]?: unknown } }
+  },
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X> & WithSchemas<Checked, LiveChecked>
 export function entity<
   S,
   E extends Reducers<S>,

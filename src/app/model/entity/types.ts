@@ -297,7 +297,7 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
   /**
    * Schemas by the name of a command or view, one for each argument. The host validates every call, message, query and
    * watch, and passes on the parsed values. An invalid one fails with `INVALID_ARGUMENT`, which names the field. An
-   * exposed view takes only the arguments that have a schema.
+   * exposed command or view takes only the arguments that have a schema.
    *
    * For `add(ctx, sku: string, count: number)`, write `{ add: [z.string(), z.int().positive()] }`.
    */
@@ -323,6 +323,12 @@ export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown, L = 
   readonly type: string
   /** Carries the type parameters for the compiler. It is undefined at run time. */
   readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V; readonly live: L }
+}
+
+/** The part of an entity type that tells the compiler which of its commands, views and live views have schemas. */
+export interface WithSchemas<Names = string, LiveNames = string> {
+  /** Carries the names for the compiler. It is undefined at run time. */
+  readonly schemaNames?: { readonly durable: Names; readonly live: LiveNames }
 }
 
 /** The types of an entity's live state, its input and its live views. */

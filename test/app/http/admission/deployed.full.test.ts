@@ -246,7 +246,7 @@ export const Sums = entity('sums', { shards: 1, initialState: () => ({}), events
 export default defineApp({
   minHosts: 1,
   maxHosts: 1,
-  expose: [expose(Sums, { views: Object.keys(views) })],
+  expose: [expose(Sums, { views: Object.keys(views), authorize: 'everybody' })],
   fetch: ({ url }, { address }) =>
     url.endsWith('/throw') ? new Promise(() => setTimeout(() => JSON.parse('{'))) : Response.json(address),
 })`

@@ -26,7 +26,9 @@ beforeAll(async () => {
     modules: [Note],
     authenticate: ({ headers }) => headers.get('from'),
     clientLimits: { perCaller: { callsPerSecond: 5 } },
-    expose: ['small', 'large'].map((name) => exposeList(Note, 'bySize', { name, prefix: [name], limit: 10 })),
+    expose: ['small', 'large'].map((name) =>
+      exposeList(Note, 'bySize', { name, prefix: [name], limit: 10, authorize: 'everybody' }),
+    ),
   })
   await app.entity(Note, 'small').write('small', 'x')
   await Promise.all(upTo(10).map((n) => app.entity(Note, String(n)).write('large', 'x'.repeat(12_000))))

@@ -5,8 +5,8 @@ import { z } from 'zod'
 import { HttpGateway } from '../../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../../src/app/http/limits.js'
 import {
+  type AccessRule,
   type ClientQuota,
-  type ExposeListOptions,
   entity,
   expose,
   exposeList,
@@ -66,7 +66,11 @@ const Sheet = entity(
     },
   },
 )
-const report = workflow('report', { shards: 1 }, async () => 'a secret')
+const report = workflow(
+  'report',
+  { shards: 1, input: z.unknown(), signals: { go: z.unknown() } },
+  async () => 'a secret',
+)
 
 const TRANSPORTS = { ...ENTITY_TRANSPORTS, ...LIST_TRANSPORTS }
 type TransportName = keyof typeof TRANSPORTS
@@ -93,7 +97,7 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-function exposeSheet(authorize?: ExposeListOptions['authorize']) {
+function exposeSheet(authorize: AccessRule = 'everybody') {
   return [
     expose(Sheet, { ...PARTS, authorize }),
     exposeList(Sheet, 'row', {
@@ -477,10 +481,17 @@ describe('a run with an id that its caller has chosen', () => {
     "a socket's result": message('result'),
     "a socket's output": message('output'),
     "a socket's signal": message('signal', { name: 'go' }),
-    "a socket's cancel": message('cancel'),
+    "a socket's cancel": message('cancel', { args: 'null' }),
   } satisfies Record<string, Use>
   const options = {
-    expose: [expose(report, { operations: ['start', 'result', 'output', 'history', 'cancel'], signals: ['go'] })],
+    expose: [
+      expose(report, {
+        operations: ['start', 'result', 'output', 'history', 'cancel'],
+        signals: ['go'],
+        authorizeId: () => true,
+        authorize: 'everybody',
+      }),
+    ],
   }
 
   describe.each(Object.entries(STARTS))('and has started with %s', (_, start) => {

@@ -18,7 +18,7 @@ it.each([
 ])('an open page shows what the current code computes, after a deploy that %s its view', (_, label, expected) => {
   const Counter = counterWith('old')
   return scenario({ modules: [Counter] }, async (fixture) => {
-    const exposure = expose(Counter, { commands: ['add'], views: ['text'] })
+    const exposure = expose(Counter, { commands: ['add'], views: ['text'], authorize: 'everybody' })
     const world = new SocketWorld(fixture, { expose: [exposure] })
     await world.startServer()
     const counter = (world.connect() as unknown as Client<{ expose: [typeof exposure] }>).entity('counter', 'a')

@@ -49,7 +49,7 @@ describe.each(['durable', 'live'])('the watch of a %s view', (kind) => {
   const atTable = (body: (seat: Seat) => Promise<void>) =>
     scenario({ modules: [Table] }, async (fixture) => {
       const world = new SocketWorld(fixture, {
-        expose: [expose(Table, { views: ['shown'], live: { views: ['shown'] } })],
+        expose: [expose(Table, { views: ['shown'], live: { views: ['shown'] }, authorize: 'everybody' })],
       })
       await world.startServer()
       const seen: unknown[] = []

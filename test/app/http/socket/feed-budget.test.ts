@@ -33,7 +33,9 @@ type View = [name: string, ...args: unknown[]]
 
 function withPage(limits: object, body: (world: SocketWorld) => Promise<void>): Promise<void> {
   return scenario({ modules: [Page], limits }, async (fixture) => {
-    const world = new SocketWorld(fixture, { expose: [expose(Page, { views: ['copy', 'mine'] })] })
+    const world = new SocketWorld(fixture, {
+      expose: [expose(Page, { views: ['copy', 'mine'], authorize: 'everybody' })],
+    })
     await world.startServer()
     world.address = OFFICE
     await body(world)

@@ -2,11 +2,11 @@ import { z } from 'zod'
 import { type GatewayLimits, gatewayLimits } from '../../../../src/app/http/limits.js'
 import { type HttpDeps, HttpService } from '../../../../src/app/http/service.js'
 import {
+  type AccessRule,
   defineApp,
   entity,
   expose,
   fn,
-  type HttpAccess,
   type HttpHandlerOptions,
   RejectedError,
   workflow,
@@ -34,7 +34,7 @@ export const Board = entity(
     },
   },
   {
-    schemas: { double: [z.int()], item: [z.int()] },
+    schemas: { add: [z.unknown()], set: [z.unknown()], reject: [z.unknown()], double: [z.int()], item: [z.int()] },
     commands: {
       add(ctx, item: unknown) {
         ctx.emit('added', item)
@@ -61,7 +61,7 @@ export const Board = entity(
   },
 )
 
-const count = fn('count', { shards: 1 }, async (ctx, upTo: number) => {
+const count = fn('count', { shards: 1, input: z.int() }, async (ctx, upTo: number) => {
   if (upTo < 0) throw new Error('a secret')
   for (let number = 1; number <= upTo; number++) ctx.write(number)
   return new Date(upTo)
@@ -72,9 +72,7 @@ const votes = workflow('votes', { shards: 1, signals: { vote: z.string() } }, as
   await ctx.waitForSignal('vote'),
 ])
 
-type Authorize = (access: HttpAccess) => boolean | Promise<boolean>
-
-function configWith(authorize?: Authorize) {
+function configWith(authorize: AccessRule = 'everybody') {
   return defineApp({
     expose: [
       expose(Board, {
@@ -82,8 +80,13 @@ function configWith(authorize?: Authorize) {
         views: ['items', 'value', 'item'],
         authorize,
       }),
-      expose(count, { operations: ['start', 'result', 'output'] }),
-      expose(votes, { operations: ['start', 'result', 'cancel'], signals: ['vote'] }),
+      expose(count, { operations: ['start', 'result', 'output'], authorize: 'everybody' }),
+      expose(votes, {
+        operations: ['start', 'result', 'cancel'],
+        signals: ['vote'],
+        authorizeId: () => true,
+        authorize: 'everybody',
+      }),
       expose(tab, { ...TAB_PARTS, authorize }),
     ],
   })
@@ -92,7 +95,7 @@ function configWith(authorize?: Authorize) {
 export type Config = ReturnType<typeof configWith>
 
 interface WorldOptions extends HttpHandlerOptions {
-  readonly authorize?: Authorize
+  readonly authorize?: AccessRule
   readonly deps?: Pick<HttpDeps, 'guard' | 'tracer'>
   readonly limits?: Partial<GatewayLimits>
 }

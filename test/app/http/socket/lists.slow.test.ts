@@ -81,7 +81,7 @@ describe('a watched list', () => {
         expect(seen.at(-1)).toContain(' 50')
       },
       1,
-      [exposeList(Auction, 'ending', { prefix: ['acme'], limit: 400 })],
+      [exposeList(Auction, 'ending', { prefix: ['acme'], limit: 400, authorize: 'everybody' })],
     ))
 
   it('starts with all acknowledged commands, although others watch an older page', () =>
@@ -243,14 +243,20 @@ describe('the auction site of the guide', () => {
 
 it.each<[string, () => unknown]>([
   // @ts-expect-error
-  ['auction declares: ending', () => exposeList(Auction, 'cheapest', { prefix: [] })],
+  ['auction declares: ending', () => exposeList(Auction, 'cheapest', { prefix: [], authorize: 'everybody' })],
   // @ts-expect-error
-  ['prefix', () => exposeList(Auction, 'ending', {})],
-  // @ts-expect-error
-  ['leading values of bids.user', () => exposeList(Auction, 'byBidder', { prefix: ['a', 'b'] })],
-  // @ts-expect-error
-  ['number of schemas', () => exposeList(Auction, 'ending', { prefix: (_, tenant: string) => [tenant] })],
-  ['at most 500', () => exposeList(Auction, 'ending', { prefix: [], limit: 501 })],
+  ['prefix', () => exposeList(Auction, 'ending', { authorize: 'everybody' })],
+  [
+    'leading values of bids.user',
+    // @ts-expect-error
+    () => exposeList(Auction, 'byBidder', { prefix: ['a', 'b'], authorize: 'everybody' }),
+  ],
+  [
+    'number of schemas',
+    // @ts-expect-error
+    () => exposeList(Auction, 'ending', { prefix: (_, tenant: string) => [tenant], authorize: 'everybody' }),
+  ],
+  ['at most 500', () => exposeList(Auction, 'ending', { prefix: [], limit: 501, authorize: 'everybody' })],
 ])('refuses a list with the error "%s"', (message, define) => {
   expect(define).toThrow(message)
 })

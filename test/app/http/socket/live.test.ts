@@ -287,7 +287,7 @@ describe('an input', () => {
 
 it('only the listed parts of a live state are served', () =>
   inLiveRoom({}, async (fixture) => {
-    const exposure = expose(Room, { live: { views: ['mine'] } })
+    const exposure = expose(Room, { live: { views: ['mine'] }, authorize: 'everybody' })
     const world = new SocketWorld(fixture, { expose: [exposure] })
     await world.startServer()
     const page = new Page(world, 'ann')
@@ -299,8 +299,10 @@ it('only the listed parts of a live state are served', () =>
 
 it('expose refuses parts that a live state does not have', () => {
   // @ts-expect-error There is no such view.
-  expect(() => expose(Room, { live: { views: ['score'] } })).toThrow('room has no live view')
-  expect(() => expose(Board, { views: ['items'], live: { input: true } })).toThrow('board has no schema')
+  expect(() => expose(Room, { live: { views: ['score'] }, authorize: 'everybody' })).toThrow('room has no live view')
+  expect(() => expose(Board, { views: ['items'], live: { input: true }, authorize: 'everybody' })).toThrow(
+    'board has no schema',
+  )
 })
 
 // The compiler checks this function. It never runs.
@@ -311,7 +313,7 @@ void function useTypes(client: Client<Config>) {
   live.setInput(1)
   // @ts-expect-error This is a durable view.
   live.watch('score', () => {})
-  const exposure = expose(Room, { live: { views: ['mine'] } })
+  const exposure = expose(Room, { live: { views: ['mine'] }, authorize: 'everybody' })
   const limited = (client as unknown as Client<{ expose: [typeof exposure] }>).entity('room', 'a')
   // @ts-expect-error Inputs are not exposed.
   limited.live.setInput('up')

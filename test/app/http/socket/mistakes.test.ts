@@ -33,7 +33,10 @@ const setInput: Mistake = (client, onError) => {
 }
 
 describe('the error for something that is not exposed says what to change', () => {
-  const exposures = [expose(Room, { views: ['score'], live: { views: ['world'] } }), expose(greet)]
+  const exposures = [
+    expose(Room, { views: ['score'], live: { views: ['world'] }, authorize: 'everybody' }),
+    expose(greet, { authorize: 'everybody' }),
+  ]
 
   expensive(it).each<[string, Mistake]>([
     [
@@ -58,15 +61,35 @@ describe('the error for something that is not exposed says what to change', () =
 })
 
 it('the error for an anonymous input says how a caller gets a name', async () => {
-  const exposure = expose(Room, { live: { views: ['world'], input: true } })
+  const exposure = expose(Room, { live: { views: ['world'], input: true }, authorize: 'everybody' })
   expect(await errorsOf([exposure], null, setInput)).toEqual([expect.stringMatching(/authenticate.*reconnect/)])
 })
 
 it.each<[string, Exposure, (() => string) | undefined, number]>([
-  ['a live view without authenticate', expose(Room, { live: { views: ['world', 'mine'] } }), undefined, 1],
-  ['a view with presence, without authenticate', expose(Room, { views: ['score'] }), undefined, 1],
-  ['a live view with authenticate', expose(Room, { live: { views: ['world'] } }), () => 'ann', 0],
-  ['a view without presence or authenticate', expose(Board, { views: ['items'] }), undefined, 0],
+  [
+    'a live view without authenticate',
+    expose(Room, { live: { views: ['world', 'mine'] }, authorize: 'everybody' }),
+    undefined,
+    1,
+  ],
+  [
+    'a view with presence, without authenticate',
+    expose(Room, { views: ['score'], authorize: 'everybody' }),
+    undefined,
+    1,
+  ],
+  [
+    'a live view with authenticate',
+    expose(Room, { live: { views: ['world'] }, authorize: 'everybody' }),
+    () => 'ann',
+    0,
+  ],
+  [
+    'a view without presence or authenticate',
+    expose(Board, { views: ['items'], authorize: 'everybody' }),
+    undefined,
+    0,
+  ],
 ])('a server warns if nobody can be present: %s', (_, exposure, authenticate, warnings) =>
   inLiveRoom({}, async (fixture) => {
     const world = new SocketWorld(fixture, { expose: [exposure], authenticate })
@@ -78,7 +101,9 @@ it.each<[string, Exposure, (() => string) | undefined, number]>([
 
 it('the log of a failed tick says that a changed live state needs a new version', () =>
   inLiveRoom({}, async (fixture) => {
-    const world = new SocketWorld(fixture, { expose: [expose(Room, { live: { views: ['world'] } })] })
+    const world = new SocketWorld(fixture, {
+      expose: [expose(Room, { live: { views: ['world'] }, authorize: 'everybody' })],
+    })
     await world.startServer()
     fixture.probe.isBroken = true
     roomOf(world.connect({ token: () => 'ann' }) as unknown as Client).live.watch('world', ignore)

@@ -22,7 +22,7 @@ function withRoom(body: (room: RoomWorld) => Promise<void>): Promise<void> {
     const world = new SocketWorld(fixture, {
       expose: [
         expose(Room, { commands: ['who'], views: ['log'], authorize }),
-        expose(Board, { views: ['value', 'item'] }),
+        expose(Board, { views: ['value', 'item'], authorize: 'everybody' }),
       ],
     })
     const handle = fixture.app.entity(Room, 'a')

@@ -39,7 +39,7 @@ const Room = entity(
     },
   },
 )
-const exposure = expose(Room, { views: ['log'], live: { views: ['world'], input: true } })
+const exposure = expose(Room, { views: ['log'], live: { views: ['world'], input: true }, authorize: 'everybody' })
 
 it('nothing grows in two hours with sockets that move every five minutes', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })

@@ -70,7 +70,7 @@ describe('a durable view', () => {
   it.each([10, 8_000])('of %d rows copies, compares and sends only the one that has changed', (size) => {
     const versions: (readonly object[])[] = []
     const Chat = chatWith((rows) => versions.push(rows))
-    return serving(expose(Chat, { views: ['rows'] }), async (world) => {
+    return serving(expose(Chat, { views: ['rows'], authorize: 'everybody' }), async (world) => {
       const onValue = vi.fn()
       open(world, Chat, `${size}`).watch('rows', onValue)
       await world.sleep(1_000)
@@ -89,7 +89,7 @@ describe('a durable view', () => {
 
   it('that keeps changing is sent whole only once over a link that takes 20 s for it', () => {
     const Chat = chatWith()
-    return serving(expose(Chat, { views: ['rows'] }), async (world) => {
+    return serving(expose(Chat, { views: ['rows'], authorize: 'everybody' }), async (world) => {
       world.onSocket = (socket) => {
         socket.down.bytesPerSecond = 10_000
       }
@@ -161,7 +161,7 @@ describe('a live view', () => {
     ['an array', piecesOf(8)],
   ])('of eight moving players in %s takes at most 4,500 bytes a second', (_, pieces) => {
     const Game = gameWith(pieces)
-    return serving(expose(Game, { live: { views: ['sight'] } }), async (world) => {
+    return serving(expose(Game, { live: { views: ['sight'] }, authorize: 'everybody' }), async (world) => {
       const onValue = vi.fn()
       await world.fixture.app.entity(Game, 'a').open()
       open(world, Game, 'a').live.watch('sight', onValue)
@@ -176,7 +176,7 @@ describe('a live view', () => {
 
   it('for each of eight players compares 1,000 moving objects once per frame', () => {
     const Game = gameWith(piecesOf(1_000))
-    return serving(expose(Game, { live: { views: ['sight'] } }), async (world) => {
+    return serving(expose(Game, { live: { views: ['sight'] }, authorize: 'everybody' }), async (world) => {
       const shown = new Set<number>()
       await world.fixture.app.entity(Game, 'a').open()
       for (const user of upTo(8)) open(world, Game, 'a', user).live.watch('sight', () => shown.add(user))

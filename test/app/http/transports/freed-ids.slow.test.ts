@@ -16,17 +16,7 @@ const report = workflow('report', { shards: 1 }, (ctx, id: string) => ctx.child(
 const drafts = workflow('drafts', { shards: 1 }, async (ctx, id: string) => {
   for (const text of ['first', 'second']) await ctx.child(render, text, { id, reuseId: 'ifEnded' })
 })
-const OPERATIONS = [
-  'result',
-  'output',
-  'graph',
-  'history',
-  'journal',
-  'cancel',
-  'terminate',
-  'retry',
-  'restart',
-] as const
+const OPERATIONS = ['result', 'output', 'graph', 'history', 'journal', 'cancel', 'terminate', 'retry'] as const
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -42,17 +32,17 @@ afterAll(async () => {
 
 /** Eve's gateway hosts nothing, so its requests travel to the host. */
 async function visitAsEve(whileAuthorizing = async () => {}): Promise<Visitor> {
-  async function authorize({ isOwner }: { isOwner?: boolean }) {
+  async function authorize() {
     await whileAuthorizing()
-    return isOwner === true
+    return true
   }
   const gateway = await openApp(cluster, {
     http: '127.0.0.1:0',
     authenticate: () => 'eve',
     expose: [
-      expose(tab, { ...TAB_PARTS, operations: OPERATIONS, authorize }),
-      expose(report, { operations: ['output'] }),
-      expose(drafts, { operations: ['output'] }),
+      expose(tab, { ...TAB_PARTS, operations: ['start', ...OPERATIONS], authorize }),
+      expose(report, { operations: ['output'], authorize: 'everybody' }),
+      expose(drafts, { operations: ['output'], authorize: 'everybody' }),
     ],
   })
   onTestFinished(() => gateway.close())
@@ -73,12 +63,12 @@ const socket = (op: string, fields = {}): Case => [
 
 it.each([
   ...['', '/result', '/result?wait=30s', '/history', '/journal', '/published/total'].map((path) => http('GET', path)),
-  ...['/cancel', '/terminate', '/retry', '/restart'].map((path) => http('POST', path)),
+  ...['/cancel', '/terminate', '/retry'].map((path) => http('POST', path)),
   http('POST', '/signals/tip', '5'),
   http('POST', '/updates/add', '5'),
   stream('/published/total'),
   stream('/output'),
-  ...['result', 'output', 'cancel'].map((op) => socket(op)),
+  ...['result', 'output', 'cancel'].map((op) => socket(op, { args: 'null' })),
   socket('queryRun', { name: 'total' }),
   socket('watchRun', { name: 'total' }),
   socket('signal', { name: 'tip', args: '5' }),
@@ -147,8 +137,12 @@ it("a slow read of stored output does not return the next run's", async () => {
 })
 
 it('a page drops a preloaded value that the current run has not published', async () => {
-  const { id } = await app.start(tab, 1)
-  const gateway = await openApp(cluster, { http: '127.0.0.1:0', expose: [expose(tab, TAB_PARTS)] })
+  const { id } = await app.start(tab, 1, { owner: 'ann' })
+  const gateway = await openApp(cluster, {
+    http: '127.0.0.1:0',
+    authenticate: () => 'ann',
+    expose: [expose(tab, TAB_PARTS)],
+  })
   onTestFinished(() => gateway.close())
   const client = connect(gateway.url!, { WebSocket })
   onTestFinished(() => client.close())

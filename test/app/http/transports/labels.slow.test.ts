@@ -8,6 +8,7 @@ import { type LocalCluster, startLocalCluster } from '../../../../src/testing/in
 import { CliHarness } from '../../../cli/harness.js'
 import { errorOf, take } from '../../runtime/entities/fixtures.js'
 import { Visitor } from '../admission/visitor.js'
+import { serveToClusterUser } from '../cluster-users.js'
 import { openApp } from '../fixtures.js'
 
 const GATEWAY = { http: '127.0.0.1:0', authenticate: () => 'eve@evil' }
@@ -15,6 +16,7 @@ const GATEWAY = { http: '127.0.0.1:0', authenticate: () => 'eve@evil' }
 let cluster: LocalCluster
 let app: RunningApp
 let webConsole: RunningConsole
+let forOperators: Awaited<ReturnType<typeof serveToClusterUser>>
 const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
 const holdfast = async (line: string) => (await cli.run(`workflow ${line} --timeout 1m`.split(' '))).out
 const textOf = async (url: string, init?: RequestInit) => (await fetch(url, init)).text()
@@ -23,12 +25,14 @@ const page = (path: string, form?: Record<string, string>) =>
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  const exposed = [payments, expose(payment, { operations: ['list'], authorize: () => true })]
-  app = await openApp(cluster, { ...GATEWAY, modules: [payment], expose: exposed })
+  app = await openApp(cluster, { ...GATEWAY, modules: [payment], expose: [{ ...payments, authorizeId: () => true }] })
+  const list = expose(payment, { operations: ['list'], authorize: 'everybody', sharedWith: 'everybody' })
+  forOperators = await serveToClusterUser(app, 'operator', [list])
   webConsole = await startConsole({ db: cluster.db, open: (name) => createApp(cluster.db, { name }) }, '127.0.0.1:0')
 })
 afterAll(async () => {
   webConsole.close()
+  await forOperators.close()
   await app.close()
   await cluster.stop()
 })
@@ -44,7 +48,7 @@ it.each<[string, (tenant: string) => Promise<string>]>([
   ['the SDK', async (tenant) => JSON.stringify(await take(9, stuckPayments(app, tenant)))],
   ['the CLI', (tenant) => holdfast(`list --status stuck --label tenant=${tenant}`)],
   ['the console', (tenant) => page(`?status=stuck&labels=tenant=${tenant}`)],
-  ['HTTP', (tenant) => textOf(`${app.url}/-/runs/payment?status=stuck&label=tenant=${tenant}`)],
+  ['HTTP', (tenant) => textOf(`${forOperators.url}/-/runs/payment?status=stuck&label=tenant=${tenant}`)],
 ])('%s lists the runs of one tenant', async (_, list) => {
   const [own, other] = [await stuckPayment(), await stuckPayment()]
   const text = await list(own.tenant)
@@ -73,8 +77,8 @@ it('sets and shows labels in the console', async () => {
 const FORGED = { labels: { tenant: 'acme' }, options: { labels: { tenant: 'acme' } } }
 
 describe.each<[string, (visitor: Visitor, id: string) => Promise<{ code: string }>]>([
-  ['HTTP', (visitor, id) => visitor.ask('PUT', `/-/runs/payment/${id}`, JSON.stringify(FORGED))],
-  ['a socket', (visitor, id) => visitor.openSocket().ask('start', { type: 'payment', id, ...FORGED })],
+  ['HTTP', (visitor, id) => visitor.ask('PUT', `/-/runs/payment/${id}`, '1')],
+  ['a socket', (visitor, id) => visitor.openSocket().ask('start', { type: 'payment', id, args: '1', ...FORGED })],
 ])('a start over %s', (_, start) => {
   it("gets the server's labels, whatever the client sends", async () => {
     const id = crypto.randomUUID()
@@ -85,7 +89,7 @@ describe.each<[string, (visitor: Visitor, id: string) => Promise<{ code: string 
   it.each<unknown>([undefined, { tenant: undefined }])('fails if the hook returns %o', async (labels) => {
     const gateway = await openApp(cluster, {
       ...GATEWAY,
-      expose: [expose(payment, { labels: () => labels as Labels })],
+      expose: [expose(payment, { labels: () => labels as Labels, authorizeId: () => true, authorize: 'everybody' })],
     })
     onTestFinished(() => gateway.close())
     expect(await start(new Visitor(gateway.url!), 'unlabelled')).toMatchObject({ code: 'UNAVAILABLE' })

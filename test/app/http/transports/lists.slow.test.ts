@@ -41,17 +41,32 @@ const Legacy = legacyWith({ byTag: { on: ['tag'] } })
 
 const tenantOf = (caller: string) => caller.split('@')[1]!
 const EXPOSED = [
-  expose(Ticket, { views: ['rank'] }),
-  exposeList(Ticket, 'byRank', { name: 'own', prefix: ({ caller }) => [tenantOf(caller)], limit: 2 }),
-  exposeList(Ticket, 'byRank', { name: 'last', prefix: ({ caller }) => [tenantOf(caller)], limit: 2, reverse: true }),
-  exposeList(Ticket, 'byRank', { name: 'sliced', prefix: ({ caller }) => caller.split('@').slice(1) as [string] }),
+  expose(Ticket, { views: ['rank'], authorize: 'everybody' }),
+  exposeList(Ticket, 'byRank', {
+    name: 'own',
+    prefix: ({ caller }) => [tenantOf(caller)],
+    limit: 2,
+    authorize: 'everybody',
+  }),
+  exposeList(Ticket, 'byRank', {
+    name: 'last',
+    prefix: ({ caller }) => [tenantOf(caller)],
+    limit: 2,
+    reverse: true,
+    authorize: 'everybody',
+  }),
+  exposeList(Ticket, 'byRank', {
+    name: 'sliced',
+    prefix: ({ caller }) => caller.split('@').slice(1) as [string],
+    authorize: 'everybody',
+  }),
   exposeList(Ticket, 'byRank', {
     name: 'chosen',
     schemas: [z.string()],
     prefix: (_, tenant) => [tenant],
     authorize: ({ caller, input }) => (input as [string])[0] === tenantOf(caller ?? ''),
   }),
-  exposeList(Legacy, 'byTag', { prefix: [] }),
+  exposeList(Legacy, 'byTag', { prefix: [], authorize: 'everybody' }),
 ]
 
 let cluster: LocalCluster

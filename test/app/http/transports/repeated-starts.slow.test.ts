@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { expose, fn, type RunningApp } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
@@ -6,7 +7,7 @@ import { take } from '../../runtime/entities/fixtures.js'
 import { type Answer, Visitor } from '../admission/visitor.js'
 import { openApp } from '../fixtures.js'
 
-const charge = fn('charge', { shards: 1 }, () => 'paid')
+const charge = fn('charge', { shards: 1, input: z.unknown() }, () => 'paid')
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -17,7 +18,13 @@ beforeAll(async () => {
     http: '127.0.0.1:0',
     modules: [charge],
     authenticate: ({ headers }) => headers.get('from'),
-    expose: [expose(charge, { labels: ({ caller }) => ({ user: caller!, request: crypto.randomUUID() }) })],
+    expose: [
+      expose(charge, {
+        labels: ({ caller }) => ({ user: caller!, request: crypto.randomUUID() }),
+        authorize: 'everybody',
+        authorizeId: () => true,
+      }),
+    ],
   })
 })
 afterAll(async () => {

@@ -43,6 +43,8 @@ export const TAB_PARTS = {
   updates: ['add', 'reach', 'crash'],
   published: ['total', 'answers', 'unset'],
   reuseId: 'ifEnded',
+  authorize: 'everybody',
+  authorizeId: () => true,
 } as const
 
 export const tabConfig = { expose: [expose(tab, TAB_PARTS)] }

@@ -13,12 +13,13 @@ import { type RunningConsole, startConsole } from '../../../../src/platform/cons
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { CliHarness } from '../../../cli/harness.js'
 import { Visitor } from '../admission/visitor.js'
+import { serveToClusterUser } from '../cluster-users.js'
 import { openApp, post, STREAM } from '../fixtures.js'
 import { cliDriver, consoleDriver, type Driver, httpDriver, sdkDriver, socketDriver } from './drivers.js'
 import { TAB_PARTS, tab, tabConfig } from './tab.js'
 
 const GATEWAY = {
-  expose: [...tabConfig.expose, expose(tab, { operations: ['restart'], authorize: ({ isOwner }) => isOwner === true })],
+  expose: tabConfig.expose,
   http: '127.0.0.1:0',
   authenticate: ({ headers }: Request) => headers.get('authorization')?.slice('Bearer '.length) ?? 'ann',
 }
@@ -27,22 +28,27 @@ const TIP = { name: 'tip', data: 5 }
 let cluster: LocalCluster
 let app: RunningApp
 let webConsole: RunningConsole
+let forOperators: Awaited<ReturnType<typeof serveToClusterUser>>
 const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await openApp(cluster, { ...GATEWAY, modules: [tab], openapi: true })
+  forOperators = await serveToClusterUser(app, 'ann', [
+    expose(tab, { operations: ['restart'], authorize: 'everybody' }),
+  ])
   webConsole = await startConsole({ db: cluster.db, open: (name) => createApp(cluster.db, { name }) }, '127.0.0.1:0')
 })
 afterAll(async () => {
   webConsole.close()
+  await forOperators.close()
   await app.close()
   await cluster.stop()
 })
 
 const TRANSPORTS = {
   'the SDK': (id) => sdkDriver(app, id),
-  HTTP: (id) => httpDriver(app.url!, id),
+  HTTP: (id) => ({ ...httpDriver(app.url!, id), restart: httpDriver(forOperators.url, id).restart! }),
   'a socket': (id) => socketDriver(app.url!, id),
   'the CLI': (id) => cliDriver(cli, id),
   'the console': (id) => consoleDriver(webConsole.url, id),
@@ -147,7 +153,7 @@ describe.each([
     const isOther = (given: HttpAccess) => !expect.objectContaining(access).asymmetricMatch(given)
 
     it.each<[string, HttpOptions, RegExp]>([
-      ['by default', { expose: [expose(tab)] }, /NOT_FOUND/],
+      ['by default', { expose: [expose(tab, { authorize: 'everybody' })] }, /NOT_FOUND/],
       [
         'without a login',
         { authenticate: () => Promise.reject(new RejectedError('UNAUTHENTICATED')) },
@@ -168,7 +174,7 @@ describe.each([
 
   it.each([
     ['another caller', { authenticate: () => 'eve' }],
-    ['anybody by default', { expose: [expose(tab)] }],
+    ['anybody by default', { expose: [expose(tab, { authorize: 'everybody', authorizeId: () => true })] }],
   ])('a run that has ended is not replaced for %s', async (_who, options) => {
     const run = await openTab()
     await run.terminate()
@@ -255,5 +261,5 @@ it('describe shows published values, handlers and open questions', async () => {
 })
 
 it.each([{ updates: ['typo'] }, { published: ['typo'] }, { reuseId: 'typo' }])('expose refuses %j', (options) => {
-  expect(() => expose(tab, options as object)).toThrow('typo')
+  expect(() => expose(tab, { ...(options as object), authorize: 'everybody' })).toThrow('typo')
 })

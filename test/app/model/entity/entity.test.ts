@@ -33,7 +33,9 @@ describe('an entity definition', () => {
 
   it('says so if a view is used as a command, or a command as a view', () => {
     const Show = entity('show', model, { commands: { hold() {} }, views: { free: () => 1 } })
-    expect(() => expose(Show, { commands: ['free' as never] })).toThrow("it is a view, which query('free') reads")
+    expect(() => expose(Show, { commands: ['free' as never], authorize: 'everybody' })).toThrow(
+      "it is a view, which query('free') reads",
+    )
     expect(() => testEntity(Show).query('hold' as 'free')).toThrow('no view "hold"; it is a command')
   })
 

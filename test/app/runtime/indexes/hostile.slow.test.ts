@@ -78,7 +78,9 @@ it.each<[string, (value: unknown) => object]>([
   ['included', (title) => ({ title })],
 ])('an odd %s value fails at most its own command', (_, fieldsWith) =>
   scenario({ modules: [Auction] }, async (fixture) => {
-    const site = new SocketWorld(fixture, { expose: [exposeList(Auction, 'byBidder', { prefix: [] })] })
+    const site = new SocketWorld(fixture, {
+      expose: [exposeList(Auction, 'byBidder', { prefix: [], authorize: 'everybody' })],
+    })
     await site.startServer()
     const lot = fixture.app.entity(Auction, 'a')
     await lot.bid('ann', 1)

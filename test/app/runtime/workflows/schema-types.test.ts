@@ -16,7 +16,12 @@ const subscription = workflow('subscription', schemas, async (ctx, order) => {
 const echo = fn('echo', { input: Order }, (_, order) => order)
 const relay = graph('relay', { input: Order }, (w, order) => w.run(echo, order))
 const parent = workflow('parent', (ctx) => ctx.child(echo, SENT))
-const exposure = expose(subscription, { operations: ['start', 'result'], signals: ['end'], updates: ['change'] })
+const exposure = expose(subscription, {
+  operations: ['start', 'result'],
+  signals: ['end'],
+  updates: ['change'],
+  authorize: 'everybody',
+})
 
 describe('a schema with a default and a transform', () => {
   it('takes the unparsed input, signals and updates of a workflow', () =>
@@ -54,7 +59,9 @@ describe('a schema with a default and a transform', () => {
 })
 
 it.each(['signals', 'updates'])('refuses to expose an undeclared name in %s', (kind) => {
-  expect(() => expose(subscription, { [kind]: ['other'] })).toThrow(`a name in ${kind} is "other"`)
+  expect(() => expose(subscription, { ...({ [kind]: ['other'] } as object), authorize: 'everybody' })).toThrow(
+    `a name in ${kind} is "other"`,
+  )
 })
 
 // The compiler checks this function. It never runs.

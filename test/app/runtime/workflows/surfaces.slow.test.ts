@@ -5,6 +5,7 @@ import { expose, limit, type RunningApp, workflow } from '../../../../src/app/in
 import { connect } from '../../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { CliHarness } from '../../../cli/harness.js'
+import { serveToClusterUser } from '../../http/cluster-users.js'
 import { openApp, post } from '../../http/fixtures.js'
 
 const signals = { pay: z.number(), note: z.string() }
@@ -37,22 +38,30 @@ const operations = [
 let cluster: LocalCluster
 let app: RunningApp
 let cli: CliHarness
+let gateway: Awaited<ReturnType<typeof serveToClusterUser>>
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await openApp(cluster, {
     modules: [order, serial],
-    http: '127.0.0.1:0',
     metrics: '127.0.0.1:0',
-    expose: [expose(order, { operations, signals: ['pay'] })],
   })
+  const exposure = expose(order, {
+    operations,
+    signals: ['pay'],
+    authorize: 'everybody',
+    sharedWith: 'everybody',
+    authorizeId: () => true,
+  })
+  gateway = await serveToClusterUser(app, 'operator', [exposure])
   cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
 })
 afterAll(async () => {
+  await gateway.close()
   await app.close()
   await cluster.stop()
 })
 
-const request = (path: string, init?: RequestInit) => fetch(`${app.url}/-/runs/order${path}`, init)
+const request = (path: string, init?: RequestInit) => fetch(`${gateway.url}/-/runs/order${path}`, init)
 const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '2m'])
 
 /** Starts a run, sends its payments, and waits until it has completed or is stuck. */

@@ -1,5 +1,7 @@
 /** The code that runs for an HTTP request. Clients get only a status, and the reason goes to the log. */
+
 import assert from 'node:assert/strict'
+import { z } from 'zod'
 import { expose, fromNodeHandler } from '../../../../src/app/index.js'
 import { andThen, type Input, inputOf } from '../misbehaviours.js'
 import { type Client, cannotOccur, outcome, type Place, SEES, undetectable } from '../place.js'
@@ -37,7 +39,7 @@ export const authenticate: Place = {
     const Profile = defineProfile({ save: (ctx) => ctx.emit('saved', { tags: [ctx.caller!] }) })
     const authenticate = ({ headers }: Request) =>
       andThen(code(inputOf(headers.get('user')!)), ({ tags }) => tags[0] ?? (tags as never))
-    const http = { expose: [expose(Profile, { commands: ['save' as never] })], authenticate }
+    const http = { expose: [expose(Profile, { commands: ['save' as never], authorize: 'everybody' })], authenticate }
     return { modules: [Profile], http, run: postProfile, read: readProfile }
   },
   cells: {
@@ -52,7 +54,7 @@ export const authorize: Place = {
   name: 'authorize',
   isAsync: true,
   define(code) {
-    const Profile = defineProfile()
+    const Profile = defineProfile({ schema: z.unknown() })
     const authorize = ({ id, input }: { id: string; input?: unknown }) =>
       andThen(code((input as [Input])[0]), ({ tags }) => tags[0] === id || (tags as never))
     const http = { expose: [expose(Profile, { commands: ['save' as never], authorize })] }

@@ -20,6 +20,7 @@ export const listPrefix: Place = {
     )
     const list = exposeList(Note, 'mine', {
       prefix: ({ caller }) => andThen(code(inputOf(caller)), ({ tags }) => [tags[0]!] as const),
+      authorize: 'everybody',
     })
     return {
       modules: [defineProfile(), Note],
@@ -51,6 +52,8 @@ export const runLabels: Place = {
     const job = fn('job', { shards: 1 }, () => {})
     const exposure = expose(job, {
       labels: ({ caller }) => andThen(code(inputOf(caller!)), ({ tags }) => ({ user: tags[0]! })),
+      authorize: 'everybody',
+      authorizeId: ({ caller, id }) => id === caller,
     })
     return {
       modules: [defineProfile(), job],

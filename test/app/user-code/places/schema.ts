@@ -24,7 +24,7 @@ export const schemaOverHttp: Place = {
   isAsync: false,
   define(code) {
     const Profile = defineProfile({ schema: schemaOf(code) })
-    const http = { expose: [expose(Profile, { commands: ['save' as never] })] }
+    const http = { expose: [expose(Profile, { commands: ['save' as never], authorize: 'everybody' })] }
     return { modules: [Profile], http, run: postProfile, read: readProfile }
   },
   cells: {

@@ -26,7 +26,7 @@ const openSocket = () => new WebSocket(`${server.url}/-/socket`, PROTOCOL)
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   host = await createApp(cluster.db, { name: 'shop', logger, entities: [List], metrics: ANY_PORT })
-  const routes = { expose: [expose(List, { views: ['items'] })], fetch: () => new Response() }
+  const routes = { expose: [expose(List, { views: ['items'], authorize: 'everybody' })], fetch: () => new Response() }
   server = await createApp(cluster.db, { name: 'shop', logger, http: ANY_PORT, ...routes })
   await host.entity(List, 'a').add(1)
   socket = openSocket()

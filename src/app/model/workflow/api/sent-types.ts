@@ -23,6 +23,19 @@ export interface AcceptedValues<Input, Signals> extends AcceptedInput<Input> {
 }
 
 /**
+ * The part of a workflow that tells the compiler what its schemas produce, which is what the rules of `expose` see.
+ * `InputSchema` is the type of the option `input`, and `unknown` without one.
+ */
+export interface WithParsedTypes<Input = unknown, Signals = unknown, InputSchema = unknown> {
+  /** Carries the types for the compiler. It does not exist at run time. */
+  readonly parsedTypes?: {
+    readonly input: Input
+    readonly signals: Signals
+    readonly hasInputSchema: unknown extends InputSchema ? false : true
+  }
+}
+
+/**
  * What a caller sends. Without a schema, or with one that accepts anything, that is the parsed type.
  * The `infer` keeps the compiler from guessing `Accepted` from the place where the definition is used.
  * @inline

@@ -128,10 +128,11 @@ export interface SchedulingOptions {
    */
   readonly priority?: Priority | undefined
   /**
-   * The caller to whom the run and its children belong. By default, no other client of HTTP or a socket may use them. If
-   * the run exists with another owner, the start is rejected with `ALREADY_STARTED`. Null stands for no owner.
+   * The caller to whom the run and its children belong. No other client of HTTP or a socket may use them, unless `expose`
+   * has `sharedWith`. Null stands for no owner. If the id has a run with another owner, the start is rejected with
+   * `ALREADY_STARTED`, so to join the run of a visitor, name that visitor.
    *
-   * @defaultValue a new run has no owner, and cannot replace a run that has one; an existing run may have any
+   * @defaultValue no owner
    */
   readonly owner?: string | null | undefined
 }

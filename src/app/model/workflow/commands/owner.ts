@@ -4,7 +4,7 @@
  */
 
 import { expectCaller } from '../../entity/definition.js'
-import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import { type Outcome, type RejectedError, rejectionOutcome } from '../../entity/outcome.js'
 import type { ExpectedRun } from '../../entity/visitor.js'
 import { type RunContext, rejection, runReplaced } from '../reducers/context.js'
 import type { RunState } from '../state/run.js'
@@ -29,25 +29,17 @@ export function unexpectedRunOutcome(
 }
 
 /**
- * Returns the owner of the run that a start makes. An id keeps its owner when it is reused, so that nobody can replace
- * another caller's run. Nor may a repeated start make a caller believe that somebody else's run is its own.
+ * A start must name the owner of the run that has its id, whether it joins or replaces that run. Otherwise a visitor could
+ * use an id first, and so come to own what the app, or another visitor, sends to it.
  */
-export function ownerForStart({ id, state }: RunContext, owner: string | null | undefined): string | null | undefined {
-  if (typeof owner === 'string') expectCaller(owner)
+export function expectSameOwner({ id, state }: RunContext, owner: string | null = null): void {
+  if (owner !== null) expectCaller(owner)
   const stored = ownerOf(state)
-  if (owner === undefined || stored === undefined || owner === stored) return owner ?? stored
-  throw rejection('ALREADY_STARTED', `run ${id} was already started by somebody else; use another id`)
+  if (stored === undefined || stored === owner) return
+  if (owner !== null) throw startedByOther(id)
+  throw rejection('ALREADY_STARTED', `run ${id} has an owner, which an id keeps; pass that owner, or use another id`)
 }
 
-/**
- * A start that has replaced an owned run must name that owner. Otherwise a visitor could use an id first, and so come to
- * own what the app starts under it.
- */
-export function expectOwnerNamed(
-  { id, state }: RunContext,
-  { owner, requested }: Record<'owner' | 'requested', string | null | undefined>,
-): void {
-  const isNewRun = state.run === undefined
-  if (!isNewRun || typeof owner !== 'string' || requested !== undefined) return
-  throw rejection('ALREADY_STARTED', `run ${id} has an owner, which an id keeps; pass that owner, or use another id`)
+export function startedByOther(id: string): RejectedError {
+  return rejection('ALREADY_STARTED', `run ${id} was already started by somebody else; use another id`)
 }

@@ -10,7 +10,7 @@ import { type BuiltGraph, parentLink, start } from './commands.js'
 import { hasReceived } from './function-signals.js'
 import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
-import { expectOwnerNamed, ownerForStart } from './owner.js'
+import { expectSameOwner } from './owner.js'
 import type { RunFields } from './protocol.js'
 
 /** The parts of a start that need the workflow's code. */
@@ -32,18 +32,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
 
   return {
     start(ctx: RunContext, { input, options, graph }: RunFields<'start'>): number | undefined {
-      const {
-        signal,
-        reuseId,
-        fairnessKey,
-        priority,
-        labels: requestedLabels,
-        owner: requestedOwner,
-      } = runOptionsOf(options)
-      const owner = ownerForStart(ctx, requestedOwner)
+      const { signal, reuseId, fairnessKey, priority, labels: requestedLabels, owner } = runOptionsOf(options)
+      expectSameOwner(ctx, owner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
-      expectOwnerNamed(ctx, { owner, requested: requestedOwner })
       if (signal === undefined || ctx.state.run === undefined)
         startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
@@ -54,18 +46,11 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const { fairnessKey, options = {} } = fields
       const { pins = {}, reuseId, ...inherited } = options
       const link = parentLink(ctx, fields)
-      const owner = ownerForStart(ctx, inherited.owner)
+      expectSameOwner(ctx, inherited.owner)
       const policy = ctx.state.run && policyForChild(ctx.state.run, link, reuseId)
       const labels = maybeReplaceKeepingLabels(ctx, policy, inherited.labels)
-      expectOwnerNamed(ctx, { owner, requested: inherited.owner })
       const { input, built } = largeStarts.resolve(ctx, fields.input, 'child')
-      start(
-        ctx,
-        input,
-        fairnessKey,
-        () => ({ ...inherited, owner, labels, ...(built ?? buildChild(input, pins)) }),
-        link,
-      )
+      start(ctx, input, fairnessKey, () => ({ ...inherited, labels, ...(built ?? buildChild(input, pins)) }), link)
     },
 
     startOver(ctx: RunContext, { startedAt, force }: RunFields<'startOver'>): void {

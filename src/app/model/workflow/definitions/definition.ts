@@ -30,7 +30,7 @@ import { limitSpecsOf } from '../../limit/limit.js'
 import type { LimitSpec } from '../../limit/protocol.js'
 import type { GraphBuilder, Ref } from '../api/builder-types.js'
 import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from '../api/run-schemas.js'
-import type { AcceptedValues, Sent, SentSignals } from '../api/sent-types.js'
+import type { AcceptedValues, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
 import { optionsAndFunction, tasksIn } from '../api/task.js'
 import type { AnySignals, GraphOptions, Workflow } from '../api/types.js'
 import { type BuiltGraph, commands } from '../commands/commands.js'
@@ -94,6 +94,8 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   readonly largeStarts: LargeStarts
   /** See `CauseSeed`. A host sets it when it registers the workflow. */
   readonly salt?: string
+  /** Whether the user's function has a parameter for the input, without a default. */
+  readonly takesInput: boolean
 }
 
 /**
@@ -112,7 +114,7 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
 export function graph<Input = void, Result = void, Name extends string = string>(
   name: Name,
   build: (w: GraphBuilder, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name } & WithParsedTypes<Input>
 /** Defines a graph with its own retention, version or number of shards. See {@link GraphOptions}. */
 export function graph<
   Input = void,
@@ -121,19 +123,21 @@ export function graph<
   Name extends string = string,
   RawInput = unknown,
   RawSignals = unknown,
+  InputSchema = unknown,
 >(
   name: Name,
-  options: GraphOptions<Input, Signals> & AcceptedValues<RawInput, RawSignals>,
+  options: GraphOptions<Input, Signals> & AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema },
   build: (w: GraphBuilder<Signals>, input: Input) => Result,
 ): Workflow<
   Sent<RawInput, Input>,
   Result extends Ref<infer Value> ? Value : Result,
   SentSignals<RawSignals, Signals>
-> & { readonly type: Name }
+> & { readonly type: Name } & WithParsedTypes<Input, Signals, InputSchema>
 export function graph(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')
-  const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
+  const graphFrom = (settings: RunSettings, input: unknown) => buildGraph(build, settings, input)
+  const definition = defineWorkflow(name, options, graphFrom, { takesInput: build?.length > 1 })
   expectArgument("the graph's function", build, 'a function')
   if (Reflect.get(build, Symbol.toStringTag) === 'AsyncFunction')
     throw invalid(`the function of the graph ${name} is async; ${ASYNC_ADVICE}`)
@@ -145,7 +149,7 @@ export function defineWorkflow(
   name: string,
   options: GraphOptions,
   graphFrom: (settings: RunSettings, input: unknown) => Graph,
-  functionSchemas: FunctionSchemas = {},
+  { takesInput, ...functionSchemas }: FunctionSchemas & Pick<WorkflowDefinition, 'takesInput'>,
 ): WorkflowDefinition {
   const { input: inputSchema, output: _output, limit, ...others } = options
   expectOptions(others, {
@@ -182,6 +186,7 @@ export function defineWorkflow(
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     runLimits,
+    takesInput,
     ...code,
   }
   return definition

@@ -1,7 +1,7 @@
 /** Defines `fn`, a function that callers invoke remotely. It is a graph with a single task. */
 
 import { expectArgument } from '../../../../common/base/arguments.js'
-import type { AcceptedInput, Sent } from '../api/sent-types.js'
+import type { AcceptedInput, Sent, WithParsedTypes } from '../api/sent-types.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'
 import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
 import type { GraphOptions, Workflow } from '../api/types.js'
@@ -33,13 +33,19 @@ export interface Fn<Input = never, Result = unknown, RunInput = Input>
 export function fn<Input = void, Result = void, Name extends string = string>(
   name: Name,
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result> & { readonly type: Name }
+): Fn<Input, Result> & { readonly type: Name } & WithParsedTypes<Input>
 /** Defines a function with its own timeout, retry policy or retention. See {@link FnOptions}. */
-export function fn<Input = void, Result = void, Name extends string = string, RawInput = unknown>(
+export function fn<
+  Input = void,
+  Result = void,
+  Name extends string = string,
+  RawInput = unknown,
+  InputSchema = unknown,
+>(
   name: Name,
-  options: FnOptions<Input> & AcceptedInput<RawInput>,
+  options: FnOptions<Input> & AcceptedInput<RawInput> & { readonly input?: InputSchema },
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result, Sent<RawInput, Input>> & { readonly type: Name }
+): Fn<Input, Result, Sent<RawInput, Input>> & { readonly type: Name } & WithParsedTypes<Input, unknown, InputSchema>
 export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')
@@ -48,5 +54,7 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
   const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
   const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
-  return { ...graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input)), ...step }
+  const runs = graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input))
+  const definition = { ...runs, ...step, takesInput: handler.length > 1 }
+  return definition
 }

@@ -6,7 +6,7 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
-import type { AcceptedValues, Sent, SentSignals } from '../api/sent-types.js'
+import type { AcceptedValues, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
 import { functionTask, optionsAndFunction } from '../api/task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
 import { copyIntoRun } from '../graphs/builder.js'
@@ -35,7 +35,7 @@ const CONCURRENCY_DEFAULT = 1_000
 export function workflow<Input = void, Result = void, Name extends string = string>(
   name: Name,
   handler: (ctx: WorkflowContext<Input>, input: Input) => PromiseLike<Result>,
-): Workflow<Input, Result> & { readonly type: Name }
+): Workflow<Input, Result> & { readonly type: Name } & WithParsedTypes<Input>
 /** Defines a workflow with its own failure policy, signals or version. See {@link WorkflowOptions}. */
 export function workflow<
   Input = void,
@@ -46,13 +46,15 @@ export function workflow<
   Name extends string = string,
   RawInput = unknown,
   RawSignals = unknown,
+  InputSchema = unknown,
 >(
   name: Name,
-  options: WorkflowOptions<Input, Signals, Updates, Published> & AcceptedValues<RawInput, RawSignals>,
+  options: WorkflowOptions<Input, Signals, Updates, Published> &
+    AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema },
   handler: (ctx: WorkflowContext<Input, Signals, Updates, Published>, input: Input) => PromiseLike<Result>,
 ): Workflow<Sent<RawInput, Input>, Result, SentSignals<RawSignals, Signals>, Updates, Published> & {
   readonly type: Name
-}
+} & WithParsedTypes<Input, Signals, InputSchema>
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')
@@ -87,7 +89,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
         ...cleanup,
       }
     },
-    { updates, published },
+    { updates, published, takesInput: handler.length > 1 },
   )
   const task = functionTask(name, { version: definition.workflowVersion, concurrency }, handler)
   return { ...task, ...definition }

@@ -1,5 +1,7 @@
 /** Backs up an app, lets it go on, restores the backup into a new cluster, and resumes it against the same provider. */
+
 import { expect } from 'vitest'
+import { z } from 'zod'
 import { type TaskContext, task, workflow } from '../../../../../src/app/index.js'
 import { resumeApp } from '../../../../../src/platform/deploy/pause.js'
 import { SimCluster } from '../../../../../src/testing/simulator/cluster.js'
@@ -67,7 +69,9 @@ export function arrival(item: string): Promise<void> {
 
 export const shards = 1
 export const charge = task('charge', (ctx, what: string) => provide(ctx.idempotencyKey, what))
-export const pay = workflow('pay', { shards }, (ctx, what: string) => ctx.step('charge', charging(what)))
+export const pay = workflow('pay', { shards, input: z.string() }, (ctx, what: string) =>
+  ctx.step('charge', charging(what)),
+)
 
 /** It is a production host, because one in development refuses the keys of most steps without a subject. */
 export function addHost(name: string, modules: readonly object[]): Promise<SimHost> {

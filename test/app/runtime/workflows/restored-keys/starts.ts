@@ -116,7 +116,7 @@ function post(caller: string): Phase {
     }
     const server = new HttpService(deps, {
       authenticate: () => caller,
-      expose: [expose(pay, { operations: ['start'] })],
+      expose: [expose(pay, { operations: ['start'], authorize: 'everybody' })],
     })
     const headers = { 'content-type': 'application/json', 'idempotency-key': 'click' }
     await createHandler(server).fetch(
