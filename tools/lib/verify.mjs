@@ -67,7 +67,9 @@ async function runCheck(root, { name, script, args }) {
   const log = openSync(logPath, 'w')
   const startedMs = performance.now()
   const program = join(root, 'node_modules', script)
-  const code = await run(process.execPath, [program, ...args], { cwd: root, stdio: ['ignore', log, log] })
+  // Knip loads vitest.config.js, which must not build again while other checks read dist.
+  const env = { ...process.env, TEST_SKIP_BUILD: '1' }
+  const code = await run(process.execPath, [program, ...args], { cwd: root, env, stdio: ['ignore', log, log] })
   closeSync(log)
   console.log(`--- ${name} (${Math.round((performance.now() - startedMs) / 1000)} s)`)
   process.stdout.write(readFileSync(logPath))
