@@ -148,7 +148,7 @@ export class HandlerContext {
       commitBytes,
       waitingBytes(type: string, to?: string) {
         const bytesOf = (message?: PendingMessage) =>
-          message?.type === type && (to ?? message.to) === message.to ? message.bytes : 0
+          message?.type === type && (to === undefined || message.to === to) ? message.bytes : 0
         const queue = to === undefined ? queues.byType.get(type) : queues.queueOf({ type, to })
         return (commit.sends ?? []).reduce((sum, each) => sum + bytesOf(each), (queue?.bytes ?? 0) - bytesOf(settled))
       },

@@ -100,7 +100,8 @@ function keyOf(path: FieldPath): string {
 export function applyBackfills(state: unknown, source: unknown, backfills: readonly Backfill[]): void {
   for (const { path, replaces } of backfills) {
     const parent = valueAt(state, path.slice(0, -1))
-    const [stored, initial] = [valueAt(state, path), valueAt(source, path)]
+    const stored = valueAt(state, path)
+    const initial = valueAt(source, path)
     if (!isRecord(parent) || initial === undefined) continue
     const isReplaced = replaces && initial !== null && kindOf(stored) !== kindOf(initial)
     if (stored === undefined || isReplaced) parent[path.at(-1)!] = cloneValue(initial)

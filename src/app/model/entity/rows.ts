@@ -369,7 +369,8 @@ export function entityName({ shard, id }: EntityKey): string {
 
 /** Compares entity ids in the order of their keys, that is by UTF-8 bytes. */
 export function compareIds(a: string, b: string): number {
-  return a === b ? 0 : utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
+  if (a === b) return 0
+  return utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
 }
 
 /** Returns the shard that an entity belongs to. This mapping is part of the stored format. */

@@ -126,6 +126,7 @@ export class DeltaBuilder {
   /** `before` and `after` are the items from `start` on that may differ, and `length` is that of the whole array. */
   #rearranged(before: unknown[], after: unknown[], { start, length }: { start: number; length: number }, edits: Edits) {
     const pieces = piecesOf(before, after, start)
+    // These numbers are pairs of an old index and a count. See `Pieces`.
     const runs = pieces.filter((piece) => typeof piece === 'number')
     if (runs.length === 0 && after.length === length) return replacementBy(after)
     for (let run = 0; run < runs.length; run += 2) {
@@ -141,7 +142,9 @@ export class DeltaBuilder {
     const oldKeys = keysOf(before)
     const newKeys = keysOf(after)
     const kept = oldKeys.filter((key) => hasKey(after, key))
-    if (2 * kept.length <= oldKeys.length || kept.some((key, at) => !Object.is(key, newKeys[at]))) return after
+    const keepsMostKeys = 2 * kept.length > oldKeys.length
+    const keepsOrder = kept.every((key, at) => Object.is(key, newKeys[at]))
+    if (!keepsMostKeys || !keepsOrder) return after
     const edits: Edits = []
     for (const key of oldKeys) {
       if (hasKey(after, key)) this.#addEdit(edits, key, valueAt(before, key), valueAt(after, key))

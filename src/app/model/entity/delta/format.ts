@@ -1,9 +1,9 @@
-import { allocateLike } from '../../../../client/data/buffers.js'
 /**
  * A delta describes how a reducer has changed a value. Commits store deltas, so that loading an entity runs no reducer
  * (decision 0078). Unlike a JSON Patch, a delta can reach into maps and sets, move the items of an array, and replace a
  * part of a text, so its size follows that of the change. This file is part of the stored format.
  */
+import { allocateLike } from '../../../../client/data/buffers.js'
 
 /** The tags of the deltas that are arrays. Any other delta is simply the new value. */
 export const DeltaTag = { array: 0, edit: 1, rearrange: 2, splice: 3 } as const
@@ -24,6 +24,7 @@ export type TaggedDelta =
   /** Replaces the span `[start, end)` of a string or of bytes. */
   | [tag: typeof DeltaTag.splice, start: number, end: number, inserted: string | Uint8Array]
 
+/** The delta that removes a key. See `Edits`. */
 export const REMOVAL: readonly never[] = []
 
 /** Copying this many characters or bytes takes about as long as one operation of a reducer. */

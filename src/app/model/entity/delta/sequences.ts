@@ -19,7 +19,9 @@ export function piecesOf(before: readonly unknown[], after: readonly unknown[], 
   const pieces: Pieces = []
   for (let at = 0; at < after.length; ) {
     let longest = { from: 0, count: 0 }
-    for (const from of [at, at + before.length - after.length, ...finder.placesOf(after[at])]) {
+    // An item has most likely kept its distance from the start or from the end.
+    const candidates = [at, at + before.length - after.length, ...finder.placesOf(after[at])]
+    for (const from of candidates) {
       const countMax = from < 0 ? 0 : Math.min(before.length - from, after.length - at)
       let count = 0
       while (count < countMax && Object.is(before[from + count], after[at + count])) count++
@@ -110,6 +112,7 @@ function isSameBlock<T extends string | Uint8Array>(before: T, after: T, starts:
   return true
 }
 
+/** Returns whether a cut before the index `at` would split a surrogate pair. */
 export function splitsPair(text: string | Uint8Array, at: number): boolean {
   return typeof text === 'string' && (text.codePointAt(at - 1) ?? 0) > 0xffff
 }

@@ -14,7 +14,8 @@ export function hasKey(container: object, key: unknown): boolean {
 /** The members of a set all have the value `true`. */
 export function valueAt(container: object, key: unknown): unknown {
   if (container instanceof Map) return container.get(key)
-  return container instanceof Set || (container as Record<string, unknown>)[key as string]
+  if (container instanceof Set) return true
+  return (container as Record<string, unknown>)[key as string]
 }
 
 /** Remembers what a reducer overwrites in one object, array, map or set. Call each method before the change. */
@@ -42,7 +43,9 @@ export class UndoLog {
       return
     }
     const original = this.#remember(key)
-    if (!original.wasRemoved || hasKey(container, key)) return
+    const isAddedAgain = original.wasRemoved && !hasKey(container, key)
+    if (!isAddedAgain) return
+    // The key moves to the end of the container, so move it to the end here too.
     this.originals.delete(key)
     this.originals.set(key, original)
   }
@@ -55,8 +58,10 @@ export class UndoLog {
   }
 
   onRemove(key: unknown): void {
-    if (!hasKey(this.#container, key) || (Array.isArray(this.#container) && key === 'length')) return
-    this.#remember(Array.isArray(this.#container) ? Number(key) : key).wasRemoved = true
+    const isArray = Array.isArray(this.#container)
+    if (!hasKey(this.#container, key) || (isArray && key === 'length')) return
+    const original = this.#remember(isArray ? Number(key) : key)
+    original.wasRemoved = true
   }
 
   #remember(key: unknown): Original {

@@ -41,6 +41,7 @@ export class EntryCache {
     const delta = decode<unknown>(encodedDelta)
     const isEdit = Array.isArray(delta) && delta[0] === DeltaTag.edit && !isCollection(this.#state.value)
     if (!isEdit) return this.#known.clear()
+    // The tag is followed by pairs of a key and its delta, so the keys are at the odd positions.
     const names = delta.filter((_, at) => at % 2 === 1).map(String)
     const isChanged = (field: string) => names.includes(field.split('.', 1)[0]!)
     for (const spec of this.#known.keys())

@@ -25,6 +25,7 @@ export function* valuesAt(state: unknown, fields: readonly string[]): Generator<
   for (const [key, item] of collection.entries()) {
     yield stops.map(({ value, rest }, at) => {
       if (value !== collection) return value
+      // A path that ends at a map indexes its keys. A longer one continues in its values.
       return rest.length === 0 && collection instanceof Map ? key : endOf(follow(item, rest), fields[at]!)
     })
   }

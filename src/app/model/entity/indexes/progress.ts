@@ -47,6 +47,7 @@ export function maintainedIds({ ready, builds }: IndexProgress): number[] {
   return [...ready, ...builds.map(({ id }) => id)]
 }
 
+/** The empty text is below every id, so it stands for the start of the shard, here and in `refreshFrom`. */
 export function newBuild(id: number, from = ''): Build {
   return { id, from, entities: 0, blockedBy: null }
 }

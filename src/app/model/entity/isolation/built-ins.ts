@@ -80,7 +80,10 @@ class BuiltIns {
   /** Undoes the changes, except assignments of a value that `mayStay`. Returns the name of a repaired object, or null. */
   repair(mayStay: (value: unknown) => boolean): string | null {
     let repaired: string | null = null
-    for (const builtIn of this.#all) if (builtIn.repair(mayStay)) repaired = builtIn.name
+    for (const builtIn of this.#all) {
+      const hasRepaired = builtIn.repair(mayStay)
+      if (hasRepaired) repaired = builtIn.name
+    }
     return repaired
   }
 }
@@ -90,6 +93,7 @@ class BuiltIns {
  * properties. V8 does that over ten times faster if each read is written out than if a loop makes them all.
  */
 function compileCheck(builtIns: readonly BuiltIn[]): () => boolean {
+  // The generated code gets each constant as a parameter `c<index>`. So `c0` is `keys`, and `c1` is `getPrototypeOf`.
   const constants: unknown[] = [keys, getPrototypeOf]
   const nameOf = (value: unknown) => {
     constants.push(value)

@@ -137,6 +137,8 @@ export class DraftArray extends DraftNode {
 
 /** The default order of `sort`. */
 function compareAsText(a: unknown, b: unknown): number {
-  const [first, second] = [String(a), String(b)]
-  return first < second ? -1 : Number(first > second)
+  const first = String(a)
+  const second = String(b)
+  if (first === second) return 0
+  return first < second ? -1 : 1
 }

@@ -71,6 +71,7 @@ function thaw(value: unknown, delta: unknown): unknown {
   if (!changesInPlace || !isObject(value)) return value
   if (value instanceof Uint8Array) return copyBytes(value)
   const copy = Object.isFrozen(value) ? shallowCopy(value) : value
+  // Skip the tag, and also the start, length and pieces of a rearrangement. See `TaggedDelta`.
   const edits = delta.slice(delta[0] === DeltaTag.edit ? 1 : 4)
   for (let at = 0; at < edits.length; at += 2) {
     const key = edits[at]

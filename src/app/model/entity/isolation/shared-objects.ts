@@ -89,13 +89,17 @@ function findChanges(value: object, owner: Owner) {
     revisited ??= new Set()
     revisited.add(object)
     if (hasContents(object, record.contents)) continue
-    hasOwnChange ||= record.owner === owner
-    if (record.owner === owner) continue
+    if (record.owner === owner) {
+      hasOwnChange = true
+      continue
+    }
     hasForeignChange = true
     // The first owner may still be running, and its value now holds somebody else's data.
     record.owner = null
-    if (record.isRestorable) restoreContents(object, record.contents)
-    hasRestored ||= record.isRestorable
+    if (record.isRestorable) {
+      restoreContents(object, record.contents)
+      hasRestored = true
+    }
   }
   return { hasOwnChange, hasForeignChange, hasRestored }
 }

@@ -57,7 +57,8 @@ function* findChanges(place: Place): Generator<Change> {
   const { name, restored, before } = place
   const after = place.after.flat()
   if (restored.length === 0 || before.length === 0 || after.length === 0) return
-  const [oldKind, kind] = [commonKind(before), commonKind(after)]
+  const oldKind = commonKind(before)
+  const kind = commonKind(after)
   const isRetyped = oldKind !== undefined && kind !== undefined && oldKind !== kind && kind !== 'null'
   if (isRetyped && oldKind !== 'null' && restored.some((value) => kindOf(value) === oldKind)) {
     const what = name === '' ? 'the live state' : `the live field ${name}`
@@ -117,7 +118,8 @@ function itemsOf(value: unknown): unknown[] {
 /** Returns the values of an object, or only that of `field`. */
 function propertiesOf(value: unknown, field?: string): unknown[] {
   if (!isRecord(value)) return []
-  const names = field === undefined ? Object.keys(value) : Object.hasOwn(value, field) ? [field] : []
+  if (field !== undefined && !Object.hasOwn(value, field)) return []
+  const names = field === undefined ? Object.keys(value) : [field]
   return names.map((name) => value[name]).filter((each) => each !== undefined)
 }
 

@@ -6,6 +6,7 @@ export function sizeOf(value: unknown, limit: number): number {
   if (typeof value === 'number') return Number.isInteger(value) ? String(value).length : 17
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 2
   if (typeof value !== 'object' || value === null || value instanceof Date) return String(value).length
+  // The constants count brackets, quotes, colons and commas.
   let size = 2
   if (isRecord(value)) {
     for (const name in value) {

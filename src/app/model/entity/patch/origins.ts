@@ -23,9 +23,16 @@ export function originsOfItems(before: readonly unknown[], after: readonly unkno
     matcher.matchInOrder()
     matcher.matchBy(identityOf)
     matcher.matchBy(keyOf)
-  } else if (!matcher.maybeMatchShifted() && !matcher.maybeMatchInPlace()) matcher.matchBy(keyOf)
+  } else matchPrimitives(matcher)
   matcher.matchNeighbours()
   return matcher.origins
+}
+
+function matchPrimitives(matcher: Matcher): void {
+  const isShifted = matcher.maybeMatchShifted()
+  if (isShifted) return
+  const isInPlace = matcher.maybeMatchInPlace()
+  if (!isInPlace) matcher.matchBy(keyOf)
 }
 
 function identityOf(item: unknown): unknown {
