@@ -3,6 +3,11 @@
  * run's state and then emits events for the reducers.
  *
  * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
+ *
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
+ * it runs. A *node* is the state of one step of the run. A step is *stuck* if it has failed permanently and waits for
+ * an operator's repair. A *compensation* is a step that undoes another step if the run fails or is cancelled. A graph's
+ * *restart input* is a value that an operator sets in order to run a task again, with all that follows it.
  */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
@@ -61,7 +66,9 @@ export interface BuiltGraph {
   readonly parentScope?: RunState['parentScope']
 }
 
+/** How often one restart input can be set. */
 const RESTARTS_MAX = 5
+/** How deeply child runs can be nested. */
 const DEPTH_MAX = 16
 const ACTION_TYPES = ['task', 'step', 'command', 'child', 'map'] as const
 const NAMES_SHOWN = 20
@@ -104,6 +111,7 @@ export function start(
   if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
   const traceparent = HandlerContext.traceparentOf(ctx)
   const sender = HandlerContext.senderOf(ctx)
+  // The cause is the hash from which the run's idempotency keys derive.
   const cause = runCauseOf(sender, ctx.state as RunEntityState, {
     input,
     fairnessKey,
@@ -151,10 +159,12 @@ function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boo
 }
 
 export const commands = {
+  /** Sends a signal to a graph, which takes each signal once. Repeating it with an equal value does nothing. */
   signal(ctx: RunContext, { name, atMs }: RunFields<'signal'>, data: { value: unknown; isEmpty: boolean }): void {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
-    // Through `w.optional`, a task would not be able to tell an empty signal from the timeout.
+    // If the wait has a timeout, a signal without data becomes `true`. A task that takes the signal through
+    // `w.optional` gets undefined after the timeout, and could not otherwise tell the two apart.
     const value = data.isEmpty && node.spec.ms !== undefined ? true : data.value
     if (holdsValue(node) && node.status !== 'skipped' && isEqualValue(node.value, value)) return
     expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
@@ -174,6 +184,7 @@ export const commands = {
     ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
 
+  /** Replaces the value of a graph's step, for the steps that have yet to use it or have failed with it. */
   override(ctx: RunContext, { step: name, value }: RunFields<'override'>): void {
     expectGraph(ctx, 'overridden')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
@@ -211,6 +222,7 @@ export const commands = {
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
+  /** Sets a restart input. That also reopens a completed run, unless the run is a child. */
   restartFromInput(ctx: RunContext, { step: name, value }: RunFields<'restartFromInput'>): void {
     expectGraph(ctx, 'restarted with a value')
     const { run, node, baseEvent } = findNode(ctx, name, ['restartInput'])
@@ -233,7 +245,7 @@ export const commands = {
   retry(ctx: RunContext, { step: name, force }: RunFields<'retry'>): number {
     const run = requireRun(ctx)
     if (name === undefined) {
-      // The SDK then starts the run over.
+      // A failed run rejects this with FINISHED, whereupon the SDK starts the run over.
       if (run.status === 'failed') expectOpen(ctx, run, 'its steps cannot be retried')
       const count = retrySafeSteps(ctx, run)
       // Tell the caller why nothing is retried.
@@ -242,6 +254,7 @@ export const commands = {
       return count
     }
     const { node, baseEvent } = findAction(ctx, name)
+    // The step's next child cannot start with the versions that the run began with. A retry by name allows newer ones.
     if (isRefused(node)) {
       ctx.emit('unpinned', baseEvent)
       return 1
@@ -253,7 +266,8 @@ export const commands = {
       expectOpen(ctx, run, 'its steps cannot be retried')
       throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
     }
-    // A handler can be fixed, and gets the same idempotency key again.
+    // A step whose result was too large to store has had its effect. A task or inline step may still be retried,
+    // because it can be fixed and gets the same idempotency key again. A command or child would take effect twice.
     if (node.isResultLost && node.spec.type !== 'task' && node.spec.type !== 'step')
       throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
     if (force !== true) expectNoRepeatedEffect(node)
@@ -261,6 +275,7 @@ export const commands = {
     return 1
   },
 
+  /** Gives a step that cannot finish the result that an operator supplies. */
   complete(ctx: RunContext, { step: name, value }: RunFields<'complete'>): void {
     const { run, node, baseEvent } = findAction(ctx, name)
     expectNoStuckDescendant(ctx, run, node)
@@ -324,11 +339,17 @@ function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): nu
   return length
 }
 
+/**
+ * Rejects a retry if a descendant of this step is stuck in a way that only a decision about its own step can repair.
+ */
 function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
   if (stuckChildren(run, node).some(({ repair }) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
 }
 
-/** A value or a decision concerns one particular step, so it is not passed on to descendants. */
+/**
+ * Rejects the repair of a step that only waits for a stuck descendant, and names that descendant. A value or a decision
+ * concerns one particular step, so it is not passed down.
+ */
 function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
   const cause = descendantCauseOf(run, node)
   if (cause === undefined) return

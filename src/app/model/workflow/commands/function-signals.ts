@@ -1,4 +1,8 @@
-/** Admits signals and updates to the inbox of a workflow function. */
+/**
+ * Admits signals and updates to the *inbox* of a workflow function, the queue in which they stay until the function
+ * reads them. An *update* is a signal whose sender gets an answer. A *question* is the id of one wait: a signal that
+ * names it can answer only that wait, and not a later one with the same name.
+ */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { ValidationError } from '../../../../common/base/schema.js'
@@ -16,11 +20,14 @@ import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type Sign
 import { sizeOf } from '../state/sizes.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
+/** The limits of the inbox. */
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
-/** Signals that the function reads later, or never, must not keep out the one that it is waiting for. */
+/**
+ * The higher limits for a signal that the function is waiting for. An inbox full of other signals must not keep it out.
+ */
 const AWAITED_MAX = { signals: UNREAD_MAX.signals + 10, bytes: UNREAD_MAX.bytes + 16 * 1024 }
-/** One commit must be able to write the answers to all of them. */
+/** The limit on unanswered updates. One commit must be able to write the answers to all of them. */
 const OPEN_UPDATES_MAX = 250
 
 interface Signal {
@@ -84,6 +91,7 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
   return id
 }
 
+/** Whether the signal's idempotency key is known. Rejects the signal if the key was used with other data. */
 function isRepeated({ name, idempotencyKey }: Signal, [id, dataHash]: SignalKey, known: readonly SignalKey[]): boolean {
   const earlier = known.find(([each]) => each === id)
   if (earlier === undefined) return false
@@ -107,6 +115,8 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
     const problem = `${ctx.id} is not waiting for ${name} with the question ${formatArgument(question)}`
     throw rejection('NOT_WAITING', `${problem}; it was answered, has timed out, or has not been asked`)
   }
+  // A signal without a question is normally queued even if nothing waits for it yet. The exception follows: the only
+  // wait for this name expects a question, so the sender has probably forgotten it.
   if (wait !== undefined || isUpdate || index.find('matched', ({ spec }) => addressOfWait(spec) === key)) return
   if (index.find('listening', ({ spec }) => spec.target === name && spec.question !== undefined))
     throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
@@ -117,7 +127,10 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
   return indexOf(run).find('listening', ({ spec, expiredAt }) => expiredAt === undefined && addressOfWait(spec) === key)
 }
 
-/** A full inbox rejects the signal. A message that waited for room would block a later `cancel` from the same sender. */
+/**
+ * Returns the signal's size, or rejects it if the inbox is full. It cannot wait for room instead, because messages keep
+ * their order, and it would block a later `cancel` from the same sender.
+ */
 function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
   const { signals } = run.function
   const { name, value, question = '' } = signal
@@ -130,6 +143,7 @@ function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address
   throw rejection('TOO_MANY_SIGNALS', `${problem}; ${expected}: send less data, or wait until it has read some`)
 }
 
+/** Returns the hash that identifies a signal or update, and the hash of its data. */
 function keyOf(name: string, idempotencyKey: string, data: unknown): SignalKey {
   return [digest(name, idempotencyKey), hash(encode([data]).join())]
 }

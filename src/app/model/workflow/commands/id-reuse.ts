@@ -1,7 +1,10 @@
 /**
- * Starts a new run under the id of one that has ended. The entity and its log stay, so a repeated call is still
- * recognized. The new run has a later `startedAt`, and so its own journal. It also has another cause, and so its own
- * children and idempotency keys.
+ * Starts a new run under the id of one that has ended, if the start's `reuseId` policy allows it: 'ifEnded' after any
+ * end, and 'ifFailed' only after an end without a result.
+ *
+ * The entity that holds the run stays, with its log, so a repeated call is still recognized. The new run has a later
+ * `startedAt`, which gives it its own journal. It also has another *cause*, the hash from which its idempotency keys
+ * and the ids of its children derive.
  */
 
 import type { Commit } from '../../entity/commit.js'
@@ -23,7 +26,10 @@ export function allowsReuse(policy: IdReuse | undefined, run: RunState): boolean
   return (policy === 'ifEnded' || policy === 'ifFailed') && (isFinished(run.status) || stopOf(run) !== undefined)
 }
 
-/** A repeated start replaces nothing. A parent may replace its own failed child, as a retry of its step must. */
+/**
+ * Returns the policy for a parent's start of a child whose id is taken by `run`. A repetition of the start that created
+ * `run` replaces nothing. By default, a parent may replace only its own failed child, as a retry of its step must.
+ */
 export function policyForChild(run: Pick<RunState, 'parent'>, link: ParentLink, asked: IdReuse | undefined): IdReuse {
   if (isEqualValue(run.parent, link)) return 'never'
   const isOwnChild = run.parent?.type === link.type && run.parent.id === link.id
@@ -35,14 +41,17 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
   const { run, predecessor } = ctx.state as RunEntityState
   if (run === undefined || !allowsReuse(policy, run)) return false
   const { outboxBytes, revision } = HandlerContext.senderOf(ctx)
-  // The replies to the run's last messages would reach the steps of its successor.
+  // Wait until the run has ended and all its messages are answered. Otherwise the replies would reach the steps of its
+  // successor.
   if (!isFinished(run.status) || outboxBytes > 0)
     throw rejection('INVALID_STATE', `${ctx.id} is ending, but still has work to do; start it again once it has ended`)
-  // Such a child may use the run's large values, which are deleted with it.
+  // A function may return while a child is still running. That child may use the run's large values, which are deleted
+  // with the run.
   if (indexOf(run).total('independentChildren') > 0) {
     const advice = 'wait for it or cancel it, or start such runs with ctx.send instead of ctx.child'
     throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
   }
+  // Count the old input, so that a successor with an equal input still gets another cause.
   const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
   ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput !== undefined, inputs })
   return true
@@ -66,6 +75,7 @@ export function replaceForRestart(ctx: RunContext, startedAt: number, force: boo
   return run
 }
 
+/** Whether a commit has replaced a run. Its first event, a pair of name and data, is then 'replaced'. */
 export function replacesRun({ events }: Commit): boolean {
   return events?.[0]?.[0] === 'replaced'
 }

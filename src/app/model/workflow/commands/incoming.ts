@@ -1,4 +1,11 @@
-/** Turns the replies to a run's messages, and the outcomes of its children, into events. */
+/**
+ * Turns the replies to a run's messages, and the outcomes of its children, into events.
+ *
+ * A message is *settled* once it has a reply, a rejection or a failure. A map starts one child run for each *item* of a
+ * list, and a `child` step counts as a map with the single item 0. Each message from a child carries its *tag*, which
+ * names the step that has started it. A child's id is generated from the step and item, unless the workflow's code has
+ * chosen one. A child is *open* until its outcome has arrived.
+ */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { HandlerContext } from '../../entity/context.js'
@@ -28,17 +35,21 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
   noteDelivery(ctx, run, message, outcome)
-  // Only the command of a step asks its receiver to keep a receipt.
+  // Only the command of a step asks its receiver to keep a *receipt*: the outcome, with which it answers a repetition.
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   if (message.name === 'startChild') return onStartSettled(ctx, run, message, outcome)
   // A rejection of any other message means that its receiver has ended.
   if (!isUnknown(outcome)) return
-  // Repeating an old report could undo a later one. The other messages are idempotent.
+  // The message may not have arrived. Send a fresh `childStuck`, because repeating an old report could undo a later
+  // one. The other messages are idempotent, and are sent again as they were.
   if (message.name === 'childStuck') reportStuck(ctx, run)
   else resend(ctx, message)
 }
 
-/** A step no longer counts as stuck once its message has found a host, or its child has accepted the start. */
+/**
+ * A step no longer counts as stuck once its message has found a host, or once a child has started after earlier starts
+ * were refused for lack of the required versions.
+ */
 function noteDelivery(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const step = senderStepOf(run, message)
   if (!isActionNode(step)) return
@@ -55,8 +66,9 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   if (!isUnknown(outcome)) return ctx.emit('childFailed', { ...event, ...failure })
-  // The child does not exist (see child-protocol.ts), so the start can be sent again. But if the step is stopping, that
-  // start would arrive after its cancellation.
+  // The outcome is unknown. A child is kept until its parent has its outcome, so here it does not exist (see
+  // child-protocol.ts), and the start can be sent again. But if the step is stopping, that start would arrive after its
+  // cancellation.
   if (isStopping(run, nodeAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
   else resend(ctx, message)
 }
@@ -85,6 +97,7 @@ export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEn
       error: step ? `${step}: ${message}` : message,
       failure: fromStepError(outcome.error),
     }
+    // A completed child has an error only if its result was too large to send.
     if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
     const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
     return ctx.emit('childFailed', {
@@ -127,7 +140,10 @@ export function retryForParent(ctx: RunContext): void {
   reportStuck(ctx, run)
 }
 
-/** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
+/**
+ * The command with which a child reports that a handler has succeeded after its result could no longer be used. The
+ * effect may need undoing, so the run records it as if the handler had been its own, and passes it on.
+ */
 export function childSucceededLate(ctx: RunContext, { notice, tag }: RunFields<'childSucceededLate'>): void {
   const event = anyChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
@@ -149,6 +165,7 @@ function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessag
   // The receiver has kept a receipt, in order to recognize a repeated message. It can forget that now.
   if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
   if (run.status === 'terminated') return
+  // The message was too old for the receiver to run it, so it has had no effect.
   if (isExpired) return resend(ctx, message)
   const event = { at: ctx.nowMs, node: node.number }
   const failure = failureOf(outcome)
@@ -169,7 +186,11 @@ function childResultOf(
   return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
 }
 
-/** @throws HoldfastError if the results of the map would be too large together. */
+/**
+ * Marks a result with `needsPages` if the map's results must from now on be stored outside the run.
+ *
+ * @throws HoldfastError if the results of the map would be too large together.
+ */
 function mapResultOf(run: RunState, node: ChildrenNode, result: ChildResult): ChildResult {
   const { bytes: heldBytes, largeBytes = 0 } = node.children
   const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)

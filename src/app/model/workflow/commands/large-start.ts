@@ -1,4 +1,8 @@
-/** Starts runs whose input is too large for a message, and so arrives as a reference to a stored value. */
+/**
+ * Starts runs whose input is too large for a message, and so arrives as a reference to a stored value.
+ *
+ * That reference is a `LargeValue`.
+ */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { RunContext } from '../reducers/context.js'
@@ -26,7 +30,7 @@ export class LargeStarts {
     return this.#prepared !== null
   }
 
-  /** Calls `runCommand`, in which `resolve` returns the outcome once. */
+  /** Calls `runCommand`. During that call, the first `resolve` that needs a prepared start takes `prepared`. */
   provide(prepared: PreparedStart, runCommand: () => void): void {
     this.#prepared = prepared
     try {
@@ -43,7 +47,9 @@ export class LargeStarts {
     kind: 'root' | 'child',
   ): { input: unknown; built?: BuiltGraph } {
     if (!isLargeValue(given)) return { input: given }
-    // A child may hold its input in another form, but its parent never starts it with a different one.
+    // The run exists, so this start only has to be compared with it. A child may have stored its input in another form
+    // than the given reference. But a parent never repeats a start with a different input, so return the stored one,
+    // which compares as equal.
     if (run !== undefined) return { input: kind === 'child' ? run.input : given }
     const prepared = this.#prepared
     this.#prepared = null

@@ -1,6 +1,9 @@
 /**
  * Every command and view of a run, with the types that its senders and its handler share. `Run` in api/run-types.ts
  * documents what they mean to a user, and definitions/definition.ts lists their handlers.
+ *
+ * A command's arguments travel as a list. In `command({ name: 0, data: 1 })`, the numbers are the positions of the
+ * fields in that list.
  */
 
 import { command, defineCommands, type FieldsOf } from '../../entity/typed-commands.js'
@@ -33,6 +36,7 @@ interface Signal {
   /** The cluster time at which the signal takes effect. 0 and undefined mean at once. */
   readonly atMs?: number | undefined
   readonly idempotencyKey?: string | undefined
+  /** The id of the one wait that this signal may answer. */
   readonly question?: string | undefined
 }
 
@@ -48,7 +52,10 @@ interface StepValue {
 }
 
 interface RestartFromInput {
-  /** The name of a restart input. If it is missing, the rejection lists the names. */
+  /**
+   * The name of a *restart input*: a value of a graph that makes a task run again when it is set. If the name is
+   * missing, the rejection lists the names.
+   */
   readonly step: string | undefined
   readonly value: unknown
 }

@@ -1,6 +1,14 @@
 /**
- * Works out from a journal what the restart of a workflow function takes back (decision 0083). It *withdraws* the turn
- * in which the function asked for the named step, and all later turns, along with the steps that they asked for.
+ * Works out what the restart of a workflow function takes back (decision 0083). A restart is like a reset in Temporal.
+ *
+ * In a *turn*, the function receives the outcome of one step, and then asks for new steps until it has to wait again.
+ * The *journal* lists the turns since the function started or last continued as new, which is its current *round*. A
+ * turn can also end open steps: it *cancels* those that have lost a race, and *closes* the waits that it no longer
+ * needs, such as a condition that now holds.
+ *
+ * A restart *withdraws* the turn in which the function asked for the named step, and all later turns, along with the
+ * steps that they asked for. All other steps are *kept*. Say that turn 1 asks for A, and turn 2 receives the result of
+ * A and asks for B. A restart from B withdraws turn 2 and B. A is kept, and its result is *redelivered*.
  *
  * Commands are synchronous and cannot read the journal, so the caller makes this plan. The run accepts it only if its
  * journal has not changed since.
@@ -25,14 +33,20 @@ export interface RestartPlan {
   /** The index of the first withdrawn turn, and the number of the first withdrawn step. */
   readonly firstEntry: number
   readonly firstNumber: number
+  /** The outcomes of kept steps that withdrawn turns have received, and that the function must receive again. */
   readonly redeliveries: readonly Redelivery[]
-  /** See `RestartedEvent.reopened`. */
+  /** The numbers of the kept waits that the first withdrawn turn has closed. The restart opens them again. */
   readonly reopened: readonly number[]
-  /** Some of the withdrawn steps that the function has received, and that run again only if the restart is forced. */
+  /**
+   * The names of the first few withdrawn steps whose outcomes are in the journal, and which need `force` to run again.
+   */
   readonly repeated: readonly string[]
-  /** The withdrawn steps that the function has received, and that may have added to the run's output. */
+  /** The withdrawn steps whose outcomes are in the journal, and which may have written to the run's output stream. */
   readonly writers: readonly string[]
-  /** The first withdrawn step with which a handler has received a signal or an update. */
+  /**
+   * Each signal or update that a handler receives is the outcome of a step. This is the first such step that is
+   * withdrawn. The restart would forget its signal, and so needs `force`.
+   */
   readonly firstHandled: string | undefined
 }
 
@@ -60,7 +74,9 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     const { step: name, node: number, error, cancelled } = outcome
     const kind = asked.get(name)
     if (kind === undefined) {
-      // A turn that is kept has asked for this step, so it does not run again.
+      // A turn that is kept has asked for this step, so it does not run again. `shown` is the journal's description of
+      // the step, which every turn with an outcome has. Its short form has no status, and is used only for a completed
+      // step.
       redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
       continue
     }
@@ -89,15 +105,19 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
 }
 
 /**
- * Whether the operator must confirm that a step runs again. That holds for work which otherwise happens exactly once,
- * and for work that is repeated only because it was asked for together with the named step.
+ * Whether the operator must confirm that a step runs again. A wait has no effect, and a task or inline step may run
+ * more than once anyway. But commands, children and transactions otherwise happen exactly once. Any work needs
+ * confirmation if it `isBesideStep`: repeated only because the same turn asked for it and for the named step.
  */
 export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
   return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
 }
 
-/** A restart forgets the run's result, so the function must return again. */
+/**
+ * Rejects the restart if a kept turn has ended the function. A restart forgets the run's result, and that turn would
+ * not be taken again to supply it.
+ */
 function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | undefined): void {
   if (!kept.some(([, { ending }]) => ending === 'returned' || ending === 'continued')) return
   throw rejection(
@@ -106,7 +126,11 @@ function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | 
   )
 }
 
-/** Only the first withdrawn turn is certain to get the same outcome again, and so may have ended a step that is kept. */
+/**
+ * Rejects the restart if this turn, a withdrawn one after the first, has ended a kept step. The turn may not recur, and
+ * the step would then stay ended for no reason. The first withdrawn turn is exempt, because it is certain to get the
+ * same outcome again.
+ */
 function expectNoKeptStepEnded(
   { cancels = [], closes = [] }: StoredTurn,
   withdrawn: ReadonlyMap<string, unknown>,

@@ -1,4 +1,14 @@
-/** The command that makes a workflow function take a turn again, and all that follow it. See decision 0083. */
+/**
+ * The command that takes a workflow function back to an earlier point, like a reset in Temporal (decision 0083).
+ *
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The *journal*
+ * is the stored list of turns. A restart *withdraws* one turn and all later ones, with the steps that they asked for,
+ * and *keeps* the other steps. The caller has read the journal and sends a `RestartPlan`. This file checks that plan
+ * against the steps in the run's state.
+ *
+ * With `force`, the operator accepts that running work is aborted, that effects are repeated, and that signals are
+ * forgotten.
+ */
 import { HandlerContext } from '../../entity/context.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { discardIntent } from '../effects/intents.js'
@@ -20,7 +30,7 @@ import { functionSteps } from '../steps/function-steps.js'
 import type { RunFields } from './protocol.js'
 import { needsForce, type RestartPlan } from './restart-plan.js'
 
-/** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
+/** Withdrawn turns stay in the journal, so each restart can add the size of a whole journal to it. */
 const RESTARTS_MAX = 10
 const NAMES_SHOWN = 5
 const HAS_MOVED_ON = 'has moved on since its journal was read'
@@ -37,7 +47,8 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   if (force !== true) expectNoForgottenSignal(plan)
   if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
   for (const node of withdrawn) discardIntent(ctx, run, node)
-  // The names are used again, so readers must first discard what they have under them.
+  // The new steps will have the same names, so readers of the run's output must first discard what the withdrawn steps
+  // wrote.
   const writers = withdrawn.filter((node) => mayHaveOutput(run, node)).map(({ name }) => name)
   for (const name of new Set([...plan.writers, ...writers]))
     ctx.emit('outputReset', { step: outputNameOf(run, { name }) })
@@ -62,7 +73,8 @@ export function requireFunction(id: string, run: RunState): FunctionRun {
 
 function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: RestartPlan): void {
   const { round, entries } = run.function
-  // The parent of a completed child has already used its result.
+  // A run that has its result can be restarted, unless it was terminated, or is a child whose parent has already used
+  // the result. Any other run must still be active.
   if (!hasResult(run) || run.parent || run.status === 'terminated')
     expectActive(
       ctx,
@@ -107,7 +119,10 @@ function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean):
   }
 }
 
-/** A result that arrives after the function has returned is dropped, unless a compensation needs it. */
+/**
+ * Rejects the restart if the function would need the result of a kept step that the run no longer has. A result that
+ * arrives after the function has returned is dropped, unless a compensation needs it or it is in the journal.
+ */
 function expectOutcomeKept(node: NodeState): void {
   if (node.delivery !== 'abandoned' || node.status !== 'completed' || hasCompensation(node)) return
   if (node.spilledBytes !== undefined || node.outcomeEntry !== undefined) return
@@ -116,6 +131,7 @@ function expectOutcomeKept(node: NodeState): void {
 }
 
 function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
+  // A step is beside the named one if the same turn asked for both, that is, after the same outcome.
   const isBesideStep = (node: NodeState) =>
     step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
   const held = withdrawn.filter((node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)))

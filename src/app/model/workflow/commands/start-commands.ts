@@ -15,8 +15,11 @@ import type { RunFields } from './protocol.js'
 
 /** The parts of a start that need the workflow's code. */
 interface StartDeps {
+  /** Supplies an input that was too large for a message, and the graph that the host has built from it beforehand. */
   readonly largeStarts: LargeStarts
+  /** Builds the graph of a run without a parent. `sent` is the graph that the caller has built, if any. */
   readonly buildRoot: (input: unknown, sent: Graph | undefined) => BuiltGraph
+  /** Builds the graph of a child, with the versions of the code that its parent requires. */
   readonly buildChild: (input: unknown, pins: VersionPins) => BuiltGraph
   readonly sendSignal: (ctx: RunContext, signal: StartSignal) => void
 }
@@ -34,11 +37,14 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
     start(ctx: RunContext, { input, options, graph }: RunFields<'start'>): number | undefined {
       const { signal, reuseId, fairnessKey, priority, labels: requestedLabels, owner } = runOptionsOf(options)
       expectSameOwner(ctx, owner)
+      // A start with a signal sends it to the existing run, or starts one first. If the run already has this signal,
+      // the call is a retry, and must not replace the run even if that has ended since.
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
       if (signal === undefined || ctx.state.run === undefined)
         startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
+      // If the id may be reused, the SDK needs the start time to tell this run from its successors.
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },
 
@@ -61,9 +67,11 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
 }
 
 /**
- * Replaces the id's run if the policy allows it, and returns the labels for a new run. An erasure must find the id by the
- * labels of every start that it has accepted, because the log of a replaced run stays. So a successor can only add labels,
- * and a start that joins a run can name only those that the run has.
+ * Replaces the id's run if the policy allows it, and returns the labels for a new run.
+ *
+ * Runs are erased by label, for example all those with `user=ann`. The log of a replaced run stays under its id, so the
+ * id must remain findable by the labels of every start that it has accepted. A successor can therefore only add labels,
+ * and a start that joins an existing run can name only labels that the run has.
  */
 function maybeReplaceKeepingLabels(
   ctx: RunContext,

@@ -1,4 +1,10 @@
-/** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
+/**
+ * Brings a run's timer and outbox in line with its state, in the same commit that changes the state.
+ *
+ * Reducers only change the state. The *effects* that follow from it are derived here: messages to entities, children
+ * and the parent, requests for permits (the permissions to start that limits grant), and the time at which the run must
+ * wake up. A run has one entity timer, 'due', which is set to the earliest of its deadlines.
+ */
 
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { indexOf } from '../state/node-index.js'
@@ -38,8 +44,9 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, timerDueMs = n
 }
 
 /**
- * Sends the due messages, and starts the steps that have their permits. Each can give the other more to do: a step that
- * fails in either may stop the run, or start the steps after a catch. Returns whether messages wait for the next commit.
+ * Sends the due messages, and starts the steps that have their permits. This repeats, because starting or failing a
+ * step can make further messages due: a failure may stop the run, or start the steps after a catch. Returns whether
+ * messages wait for the next commit.
  */
 function sendAndAdmit(ctx: RunContext, run: RunState): boolean {
   for (;;) {
@@ -67,6 +74,10 @@ function nextDueMs(ctx: RunContext): number | null {
   return deadline === undefined ? dueAt : Math.min(deadline, dueAt ?? deadline)
 }
 
+/**
+ * Returns when the run or the cleanup of its function times out. A run that is compensating, or has its result, has no
+ * timeout.
+ */
 function deadlineOf(run: RunState): number | undefined {
   if (run.stop !== undefined) return undefined
   if (run.function?.phase.name === 'cleanup') return run.function.phase.deadline

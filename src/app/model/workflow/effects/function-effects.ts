@@ -2,6 +2,9 @@
  * The rows and events that follow from the state of a function's run, in the same commit that changes the state. Above
  * all, results and failures that the function has yet to receive are *spilled*: moved from the state, whose size is
  * limited, to rows of their own.
+ *
+ * The effects also write the rows of transaction steps, put new warnings into the history, and start the next *round*
+ * of a function that has continued as new.
  */
 
 import { HandlerContext } from '../../entity/context.js'
@@ -22,9 +25,10 @@ import { journalOf, writeResultRow } from './results.js'
  * whether parallel results fit does not depend on how soon a worker takes them.
  */
 const READY_BYTES_MAX = 64 * 1024
-/** This keeps a commit small. Later ones move the rest. */
+/** One commit spills at most this many failures, so that it stays small. Later commits move the rest. */
 const SPILLED_FAILURES_MAX = 100
 
+/** `wasFinished` says that the run had ended before this handler, and so has already reported its unread signals. */
 export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinished: boolean): void {
   const state = run.function
   syncIntents(ctx, run)
@@ -39,7 +43,10 @@ export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinis
   })
 }
 
-/** Moves the newest results, which the function needs last. */
+/**
+ * Spills results until the rest fit, newest first, because the function needs those last. A result that a compensation
+ * may need stays in the state.
+ */
 function spillValues(ctx: RunContext, run: FunctionRun): void {
   const isFull = () => indexOf(run).total('spillableBytes') > READY_BYTES_MAX
   if (!isFull()) return
@@ -69,10 +76,14 @@ function isRoundOver(run: FunctionRun): boolean {
   return ending?.type === 'continued' && phase.name === 'closed' && isActive && !hasRemainingSteps(run)
 }
 
-/** A round uses the owner's newest version, unless a deploy has turned the function into a graph. */
+/**
+ * A new round uses the newest version of the function that this host has. If a deploy has turned the workflow into a
+ * graph, the round keeps the old version.
+ */
 function startNextRound(ctx: RunContext, run: RunState): void {
   const { definition } = HandlerContext.senderOf(ctx)
   const code =
+    // A durable task is a workflow function.
     isTask(definition) && definition.isDurable
       ? { version: definition.workflowVersion!, target: definition.id }
       : { version: run.version, target: functionNodeOf(run).spec.target }

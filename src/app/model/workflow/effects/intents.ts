@@ -1,9 +1,13 @@
 /**
- * The owner's side of transaction steps (decision 0093).
+ * Lets a run find out for certain whether a step of `ctx.transaction` has committed (decision 0093). This is the side
+ * of the host that owns the run; a worker runs the transaction.
  *
  * A transaction step has an *intent row* exactly while it is running. The user's transaction commits only if that row
- * exists, and puts its result into a *result row*. An attempt that ends without a result leaves the step *in doubt*. Its
- * intent row is deleted by then, so nothing can commit any more, and the result row tells whether something has.
+ * exists, and puts its result into a *result row*. An attempt that ends without a result leaves the step *in doubt*.
+ * Its intent row is deleted by then, so nothing can commit any more, and the result row tells whether something has.
+ *
+ * A step's `intent` says which rows it has: 'open' with the intent row, 'closed' with at most the result row, and
+ * 'none' with neither.
  */
 import { HandlerContext } from '../../entity/context.js'
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
@@ -14,7 +18,7 @@ import { requiredIntentOf } from '../state/node-groups.js'
 import { indexOf } from '../state/node-index.js'
 import { asKind, type RunState } from '../state/run.js'
 
-/** Identifies a transaction step. Step numbers are never reused, not even in a later round. */
+/** Identifies a transaction step. Step numbers are never reused, not even after the function has continued as new. */
 export interface IntentId {
   readonly run: EntityKey
   readonly startedAt: number

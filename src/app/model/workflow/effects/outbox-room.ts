@@ -1,6 +1,8 @@
 /**
  * Decides whether a run may send another message now. A map can have thousands of children to start, whose messages
  * would fit neither into one commit nor into the outbox.
+ *
+ * The *outbox* holds the messages that an entity has committed, until their receivers have answered them.
  */
 
 import type { Sender } from '../../entity/context.js'
@@ -25,8 +27,8 @@ export class OutboxRoom {
   }
 
   /**
-   * Whether a message of this size may be sent now. Without `to`, all receivers of the type share one limit, as the
-   * children of a map do.
+   * Whether a message of this size may be sent now to the entity of this `type` with the id `to`. Without `to`, all
+   * receivers of the type share the limit of a single one, as the children of a map do.
    */
   fits(bytes: number, type: string, to?: string): boolean {
     const { sender } = this

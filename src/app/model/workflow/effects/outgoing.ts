@@ -2,6 +2,11 @@
  * Sends the messages that a run's state calls for: commands to entities, starts and cancellations to children, and its
  * outcome to its parent. Whatever does not fit into the outbox is sent by a later commit, such as the one that settles
  * an earlier message.
+ *
+ * The *outbox* holds committed messages until they are *settled*: answered, or given up. A map starts one child run for
+ * each *item* of a list, and a `child` step counts as a map with the single item 0. A run is *stuck* while it waits for
+ * a repair. A *late result* is the success of a handler whose result the run could not use, for example after a
+ * timeout.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -105,7 +110,7 @@ export function definiteFailure({ name, code, message }: Required<Pick<TaskFailu
   return { error, failure: { name, code, message }, isDefinite: true } as const
 }
 
-/** Returns the result of a size or argument check, or the error that it throws. */
+/** Calls `check`, and returns its result, or the `HoldfastError` that it throws. */
 export function checked<T>(check: () => T): T | HoldfastError {
   try {
     return check()
@@ -152,6 +157,7 @@ function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, node
       to: to as string,
       name: node.spec.command!,
       args,
+      // The receiver keeps the outcome until the run has recorded it, so that a repeated message does not run twice.
       receipt: 'keep',
       node: node.number,
     })
@@ -169,6 +175,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   const id = childId(run, node.number, [item, node.jobNumber])
   const event = { at: ctx.nowMs, node: node.number, item, child: id }
   const inheritedCause = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
+  // Only a started child can fail, so this is emitted even if the input is invalid.
   ctx.emit('childStarted', event)
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
@@ -200,6 +207,10 @@ function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'owner' |
   }
 }
 
+/**
+ * Returns the versions of the code that a child must use: those that the run started with, unless an operator has
+ * waived that.
+ */
 function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
   return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
@@ -246,9 +257,11 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
   const error = status === 'failed' && run.stop?.status === 'failed' ? run.stop.error : ended
   if (isUndone(run)) return { status, error, isUndone: true }
   const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
-  // A function may take another path the next time, on which the same key would belong to another step.
+  // `keepsKeys` lets a retry of this child take over its idempotency keys. Only a graph allows that: a function may
+  // take another path the next time, on which the same key would belong to another step.
   const keepsKeys = needsUndo && run.function === undefined
-  // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
+  // List the steps whose effects a retry would repeat. A task that gets its idempotency key again is left out, because
+  // it can be deduplicated, like any retry of a task.
   const repeated = stepsNotUndone(run).filter((step) => !keepsKeys || !hasRepeatableKey(step))
   const { firstEffect } = run.function ?? {}
   const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
@@ -262,7 +275,10 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
   }
 }
 
-/** A key depends on the arguments, and the result of another step may differ the next time. */
+/**
+ * Whether a retry of the run is certain to give this step the same idempotency key. A key depends on the arguments, so
+ * none of them may be the result of another step, which may differ the next time.
+ */
 function hasRepeatableKey({ spec }: ActionNode): boolean {
   return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)
 }

@@ -1,6 +1,11 @@
 /**
- * Decides whose chunks belong to a run's output (decision 0092). The chunks are rows beside the run's log. The state
- * only names each step's *writer*: the call of a handler whose chunks have followed the step's last reset.
+ * Decides whose chunks belong to a run's *output*, the stream that its steps write for `run.output()` (decision 0092).
+ * A step's handler may be called several times, because of retries and failovers, and readers must not get a mixture of
+ * those calls.
+ *
+ * The chunks are rows beside the run's log. The state only names each step's *writer*: the call of a handler whose
+ * chunks count. When the writer changes, the stream gets a *reset*, which tells readers to discard what the step has
+ * written so far.
  *
  * Invariant: if a step has a result, then its output since its last reset is all that the handler with that result has
  * written, and nothing else.
@@ -24,7 +29,10 @@ export function isWriter({ writer }: WorkerNode, { host, serial }: Reporter): bo
   return writer?.host === host && writer.serial === serial
 }
 
-/** Whether the stream has all that a handler has written. Otherwise its step must not use its result. */
+/**
+ * Whether the stream has all that a handler has written. Otherwise its step must not use its result. `output` is
+ * undefined if the handler wrote nothing, and otherwise says whether the run has stored all its chunks.
+ */
 export function hasCompleteOutput(node: WorkerNode, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
   return output === undefined || (output === 'stored' && isWriter(node, reporter))
 }
@@ -66,11 +74,14 @@ export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
   for (const node of indexOf(run).members('withStaleOutput')) maybeResetOutput(ctx, run, node)
 }
 
-/** Precedes a run's first output. The message is delivered before the run's outcome, because messages keep their order. */
+/**
+ * Before a child's first output, tells its parent, which then links to the child's stream. The message arrives before
+ * the child's outcome, because messages keep their order.
+ */
 function maybeTellParent(ctx: RunContext, { hasOutput, parent, startedAt }: RunState): void {
   // A schedule gives its runs no tag, and has no stream.
   if (hasOutput === true || parent === undefined || parent.tag === null) return
-  // A chosen id can belong to several runs in turn.
+  // An id that the workflow's code has chosen can belong to several runs in turn, so the link needs the start time too.
   const call = parentCommands.childWrote({ tag: parent.tag, ...(isReusableId(ctx.id) && { startedAt }) })
   HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, ...call })
 }

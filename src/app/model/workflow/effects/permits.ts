@@ -3,6 +3,11 @@
  *
  * Reducers only say who is waiting and who is working. `syncPermits` derives the messages from that after every handler,
  * so the commit that ends an attempt in any way also releases its permits.
+ *
+ * A *permit* is the permission to start, which a concurrency or rate limit grants. Each limit and key has an entity,
+ * its *limiter*, which answers `acquire` with a grant or with a position in its queue. A queued request is granted
+ * later, with the command `permitGranted`. A `Holder` is the number of a step, or `WHOLE_RUN`. It is a *waiter* until
+ * it has all its permits. A *tag* names a permit in these messages.
  */
 
 import { HandlerContext } from '../../entity/context.js'
@@ -39,7 +44,10 @@ import { definiteFailure } from './outgoing.js'
 
 type WaitFailure = Parameters<typeof definiteFailure>[0]
 
-/** This keeps a commit small. The commits that settle these messages send the rest. */
+/**
+ * One commit sends at most this many requests, and as many releases. The commits that record their replies send the
+ * rest.
+ */
 const MESSAGES_PER_COMMIT_MAX = 100
 
 /** Releases the permits that are no longer needed, and requests those that are missing. */
@@ -48,7 +56,7 @@ export function syncPermits(ctx: RunContext, run: RunState): void {
   const index = permitIndexOf(run)
   const changed = index.changedHolders()
   const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
-  // Each waiter asks for one limit at a time.
+  // Each waiter asks for one limit at a time, so it may ask only if none of its requests is still unanswered or queued.
   const idle = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
   for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
   for (const node of idle.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
@@ -91,7 +99,8 @@ export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMe
   if (name !== 'acquire' || permit?.grant !== undefined) return
   const reply = ('reply' in outcome ? outcome.reply : undefined) as AcquireReply | undefined
   if (permit === undefined) {
-    // The release was sent before the position was known, and so cannot have removed a waiter from its row.
+    // The run has released this permit before it learned the request's position. The limiter needs the position to find
+    // a waiter far back in its queue, so release it again.
     if (reply !== undefined && 'position' in reply) send(ctx, to, limiterCommands.release({ tag, details: reply }))
     return
   }
@@ -108,6 +117,7 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
   for (const node of permitIndexOf(run).changedHolders()) {
     if (!isWaiter(run, node)) continue
     const event = { at: ctx.nowMs, ...(node !== WHOLE_RUN && { node }) }
+    // A step that needs a limit which its own run or an ancestor holds could wait for ever, so it fails instead.
     const mayBeBlocked = node !== WHOLE_RUN && held.length > 0
     const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
     if (blocked !== undefined) {
@@ -128,6 +138,7 @@ function usesLimits(run: RunState): boolean {
   return run.permits !== undefined || run.limits !== undefined || indexOf(run).changedWithLimits.size > 0
 }
 
+/** Whether every permit that the holder has requested so far is granted. It may still need others. */
 function hasAllGrants(run: RunState, node: Holder): boolean {
   return neededPermitsOf(run, node).every(({ grant }) => grant !== undefined)
 }
@@ -135,7 +146,8 @@ function hasAllGrants(run: RunState, node: Holder): boolean {
 function request(ctx: RunContext, run: RunState, node: Holder, { id, spec }: NeededLimit): void {
   const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== WHOLE_RUN && { node }) })
-  // The settings of a function's step come from the code that has asked for it, which may be newer than the run.
+  // The limiter uses `declaredAt` to tell newer settings from older ones. Those of a function's step come from the code
+  // that has asked for it, which may be newer than the run.
   const askedAt = node === WHOLE_RUN ? undefined : nodeAt(run, node).asked?.at
   const declaredAt = askedAt ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
@@ -171,6 +183,7 @@ function failWaiter(ctx: RunContext, node: Holder, failure: WaitFailure): void {
 function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return undefined
+  // A tag is `<start time of the run>.<serial>`.
   const serial = Number(tag.split('.').at(-1))
   const permit = permitIndexOf(run).get(serial)
   // The tag may be that of an earlier run with this id, which has had a permit with the same serial.

@@ -1,8 +1,10 @@
 /**
- * A worker encodes the result of a step once, and the run writes it once (decision 0119).
+ * Decides where the result of a step is stored, so that a worker encodes it once, and the run writes it once (decision
+ * 0119).
  *
- * A graph keeps results in its state, so their events have them. A function reads them from its journal, so the bytes
- * go straight into a row there, and the event has only their size.
+ * A graph keeps results in its state, so their events have them. A workflow function reads them from its *journal*, the
+ * rows from which it is replayed. So the bytes go straight into a row there, and the event has only their size, as
+ * `spilledBytes`.
  */
 
 import { processWide } from '../../../../common/base/process-wide.js'
@@ -16,7 +18,10 @@ import { indexOf } from '../state/node-index.js'
 import { asFunctionRun, type FunctionRun, isFunctionRun, type RunState } from '../state/run.js'
 import type { StepResult } from '../steps/action.js'
 
-/** A result up to this size is repeated in its event and its turn, which costs less than a row of its own. */
+/**
+ * A result up to this size is stored twice, in its event and in a journal entry, which costs less than a row of its
+ * own.
+ */
 const SMALL_RESULT_BYTES_MAX = 512
 /** A run keeps this much of its undelivered rows in memory, so that its function's job need not read them. */
 const CACHED_BYTES_MAX = 128 * 1024
@@ -26,7 +31,7 @@ export interface EncodedResult {
   readonly encoded: Uint8Array
   /** What the value counts toward the run's size limit. */
   readonly bytes: number
-  /** The value is a `LargeValue`. */
+  /** The value is a `LargeValue`: a small reference to a value that is already stored elsewhere. */
   readonly isReference?: true
 }
 
@@ -70,7 +75,10 @@ export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
   return { run: HandlerContext.senderOf(ctx).key, startedAt: run.startedAt, round: run.function.round }
 }
 
-/** A compensation needs its step's result in the state, and a map collects its results there. */
+/**
+ * Whether a result goes into a row of the journal. It stays in the state if a compensation (a step that undoes this
+ * one) will need it, or if it belongs to a map, which collects its results there.
+ */
 function getsRow(run: RunState, node: ActionNode, bytes: number): boolean {
   if (!isFunctionRun(run) || run.stop !== undefined) return false
   return bytes > SMALL_RESULT_BYTES_MAX && !node.isCompensated && node.spec.type !== 'map'

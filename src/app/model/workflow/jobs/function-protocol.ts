@@ -5,6 +5,9 @@
  * The job begins with a `FunctionStart`. It then sends one `FunctionReport` at a time, and each `FunctionReply` has its
  * next work. That work is to take *turns*, each of which delivers the outcome of one step to the function, and to run
  * *inline steps*, the bodies of `ctx.step` and `ctx.transaction`.
+ *
+ * The *journal* is the stored list of turns, from which the function is replayed. It starts empty in each *round*, that
+ * is, whenever the function continues as new.
  */
 
 import type { TurnActions } from '../reducers/turn-actions.js'
@@ -14,18 +17,22 @@ import type { JobId, JobOutcome } from './jobs.js'
 
 /** The arguments of a function's job. They may come from a state that is not committed yet. */
 export interface FunctionStart {
-  /** The owner's claim on the shard. Only that claim accepts the job's first report. */
+  /**
+   * Identifies the owner's *claim*: its period of ownership of the run's shard. Only that claim accepts the job's first
+   * report.
+   */
   readonly claimId: string
   readonly input: unknown
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly round: number
-  /** See `roundCauseOf`. */
+  /** The hash from which the idempotency keys of this round's steps derive. */
   readonly cause: string
   /** The length of the journal. */
   readonly entries: number
-  /** The first of the outcomes that the function has yet to receive. */
+  /** The first few of the outcomes that the function has yet to receive. */
   readonly ready: readonly ReadyOutcome[]
+  /** The run was cancelled or has failed, and the function is only running its `catch` and `finally` blocks. */
   readonly isUnwinding: boolean
 }
 
@@ -41,9 +48,11 @@ export interface InlineAttempt {
   readonly jobId: JobId
   readonly keys: StepKeys
   readonly attempt: number
+  /** How many earlier attempts threw `RetryAfter`, and so do not count toward `maxAttempts`. */
   readonly deferrals?: number
+  /** The encoded checkpoint of an earlier attempt. */
   readonly progress?: Uint8Array
-  /** See `Job.reportsStart`. */
+  /** The step has a rate limit, so the job must report when the attempt begins. */
   readonly reportsStart?: true
   readonly isCancelled?: true
 }
@@ -53,6 +62,7 @@ export interface FunctionWork {
   readonly ready: readonly ReadyOutcome[]
   readonly isUnwinding: boolean
   readonly attempts: readonly InlineAttempt[]
+  /** The run is stopping its steps, and records no further turns. */
   readonly isStopping: boolean
 }
 
@@ -60,13 +70,18 @@ export interface TurnReport extends TurnActions {
   readonly at: number
   /** The step whose outcome the turn has delivered. It is missing in the first turn. */
   readonly node?: number
-  /** The outcome is one of the results in the same report. */
+  /**
+   * The job has delivered an inline step's result without waiting for its commit. That result is in the same report.
+   */
   readonly isEarly?: true
 }
 
 /** Why an execution cannot continue. */
 export interface FaultReport extends Extract<JobOutcome, { type: 'failed' }> {
-  /** The function has not caught the failure of this step. `withdraws` is the turn that delivered it, if committed. */
+  /**
+   * The function has not caught the failure of this step. If the turn that delivered the failure is already in the
+   * journal, `withdraws` is its index, and the run takes it back.
+   */
   readonly uncaught?: { readonly step: string; readonly withdraws?: number }
   /** The job has aborted inline steps, instead of waiting for their results. */
   readonly abandonsSteps?: true
@@ -75,6 +90,7 @@ export interface FaultReport extends Extract<JobOutcome, { type: 'failed' }> {
 export interface FunctionReport {
   readonly jobId: JobId
   readonly host: string
+  /** Tells this call of the job from other calls on the same host. */
   readonly serial: number
   readonly claimId: string
   /** Counts the job's reports from 1. Only one is in flight at a time. */

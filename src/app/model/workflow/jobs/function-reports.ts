@@ -1,8 +1,14 @@
 /**
- * Handles the reports of a function's job, on the owner of its run (decision 0083).
+ * Handles the reports of a *job*, one execution of a workflow function on a worker. This code runs on the host that
+ * owns the run (decision 0083).
  *
- * A report has three parts, which one commit records in this order: the results of inline steps, the turns that the
- * function has taken (turns.ts), and whether the job wants to end. The reply has the job's next work (function-work.ts).
+ * A report has three parts, which one commit records in this order:
+ * - The results of *inline steps*: the bodies of `ctx.step` and `ctx.transaction`, which the job runs itself.
+ * - The *turns* that the function has taken. In each, it received the outcome of one step and ran until it had to wait
+ *   again. turns.ts appends them to the *journal*, from which the function is replayed.
+ * - Whether the job wants to end, and its *fault*: the error, if any, that keeps the function from going on.
+ *
+ * The reply has the job's next work (function-work.ts).
  */
 
 import { decode } from '../../entity/values.js'
@@ -17,11 +23,14 @@ import { isCurrentJob, type JobReport, recordReport, reportToRecord } from './jo
 import { appendEntries, recordTurns } from './turns.js'
 
 /**
- * Decides whether a report comes from the one job that may append to the journal.
+ * Decides whether a report is new, repeats one that is recorded, or is *fenced*: sent by a job that may not write.
  *
- * A job becomes that one with its first report. It may have been dispatched from a state that was never committed, by a
- * host that has lost the shard since. So that report is accepted only under the *claim*, the host's period of ownership,
- * that dispatched it. `claimId` is the current claim, or null if the job has been given to another worker.
+ * Only one job at a time may append to the journal. A job gets that right when its first report is accepted, and is
+ * then recognized by its host and `serial`, which tells the calls on that host apart. `sequence` numbers its reports.
+ *
+ * A host may dispatch a job from a state that it then fails to commit, because it loses the shard. So a first report
+ * must name the current *claim* (the host's period of ownership), and the journal's current length (`entries`).
+ * `claimId` is the current claim, or null if the job has been given to another worker.
  */
 export function classifyReport(
   run: RunState | undefined,
@@ -53,12 +62,16 @@ export function recordFunctionReport(ctx: RunContext, report: FunctionReport): s
   ctx.emit('jobReported', { host, serial, sequence })
   const completed = recordResults(ctx, report.results, false)
   const refusal = withEffects(ctx, () => recordTurns(ctx, run, report, completed))
-  // A job that is told of a refusal reports it as its fault, and ends then.
+  // After a refusal, do not end the job yet. It learns of the refusal from the reply, and ends with a further report
+  // that has the refusal as its fault.
   if (refusal === undefined && mayEnd(run, report)) endJob(ctx, run, report)
   return refusal
 }
 
-/** Records the results of inline steps by the rules for tasks. Returns the steps that they have completed. */
+/**
+ * Records the results of inline steps by the rules for tasks, and returns the numbers of the steps that they have
+ * completed. `isSuperseded` says that another job has replaced the reporting one, so that only its successes matter.
+ */
 export function recordResults(ctx: RunContext, results: readonly Uint8Array[], isSuperseded: boolean): Set<number> {
   const completed = new Set<number>()
   for (const bytes of results) {
@@ -78,6 +91,7 @@ function mayEnd(run: FunctionRun, { jobId, state }: FunctionReport): boolean {
   return state === 'leaving' || run.stop !== undefined || !hasWork(run)
 }
 
+/** Ends a job. A fault counts as a failed attempt of the function, unless a step can be blamed for it. */
 function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault }: FunctionReport): void {
   if (fault === undefined) return withEffects(ctx, () => ctx.emit('jobEnded', { at: ctx.nowMs }))
   const { uncaught, abandonsSteps, ...outcome } = fault
@@ -88,7 +102,13 @@ function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault 
   recordReport(ctx, { jobId, host, serial, durationMs: 0, outcome })
 }
 
-/** Makes the step whose failure was not caught wait for a repair, instead of counting a failure of the function. */
+/**
+ * Makes the step whose failure was not caught wait for a repair, instead of counting a failure of the function. Returns
+ * whether it did.
+ *
+ * If the turn that delivered the failure is already in the journal, `withdraws` is its index. That turn is then
+ * *withdrawn*: replays skip it, so the function can receive the step's new outcome after the repair.
+ */
 function maybeBlameStep(
   ctx: RunContext,
   run: FunctionRun,
@@ -96,7 +116,9 @@ function maybeBlameStep(
 ): boolean {
   const node = indexOf(run).named(step)
   const isWithdrawn = withdraws !== undefined
-  // The placeholder that a restart has made for a step is a wait, and cannot be retried.
+  // The step must be where the job believes it to be: 'delivered' if the turn with its failure was committed, and
+  // otherwise still 'ready' for delivery. It must also be a step that does work. After a restart, the node may be only
+  // a stand-in for a step that has left the state, and a stand-in cannot be retried.
   const canBeRetried = isActionNode(node) && node.delivery === (isWithdrawn ? 'delivered' : 'ready')
   if (!canBeRetried || run.stop !== undefined) return false
   withEffects(ctx, () => {

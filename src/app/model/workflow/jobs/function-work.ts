@@ -1,6 +1,11 @@
 /**
  * What the owner of a run tells the worker that runs its workflow function: the outcomes to deliver to the function,
  * and the inline steps (the bodies of `ctx.step` and `ctx.transaction`) to run.
+ *
+ * A *job* is one execution of the function on a worker. In a *turn*, a workflow function receives the outcome of one
+ * step, and runs until it has to wait again. The *journal* is the stored list of turns, and `entries` is its length. A
+ * value is *spilled* when it is moved from the run's state, whose size is limited, to a row of its own. The function is
+ * *unwinding* while it runs its `catch` and `finally` blocks after a cancellation or failure.
  */
 
 import { encode } from '../../entity/values.js'
@@ -21,6 +26,7 @@ import { isCurrentJob } from './jobs.js'
 /** A job gets this many outcomes at a time, and takes no more turns for one report. */
 export const TURNS_PER_REPORT_MAX = 200
 
+/** Returns the arguments of a new job. `claimId` identifies this host's period of ownership of the run's shard. */
 export function functionStartOf(run: FunctionRun, claimId: string): FunctionStart {
   const { round, entries, unwinding } = run.function
   const ready = readyOutcomes(run)
@@ -46,6 +52,7 @@ export function roundInputOf(run: RunState): unknown {
   return values.length === 0 ? run.input : values[0]
 }
 
+/** Returns the reply to a job's report. `refusal` says which limit one of its turns would have exceeded. */
 export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: string): FunctionReply {
   const { entries, unwinding } = run.function
   if (!isCurrentJob(run, jobId)) {
@@ -66,6 +73,7 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
 /** Returns the outcome of a step that has ended, as the function receives it and the journal stores it. */
 export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutcome {
   const { name: step, number: node, status, outcomeEntry, spilledBytes, cancelReason } = ended
+  // A restart delivers this outcome again, and the job reads it from the journal entry that first had it.
   if (outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: outcomeEntry }
   if (cancelReason !== undefined && status !== 'completed')
     return { step, node, bytes: 0, cancelled: { reason: cancelReason, mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
@@ -76,6 +84,8 @@ export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutco
   if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
   const signal = signalFor(run, ended)
   const { value, bytes } = signal ?? ended
+  // A signal without data may have the value null, which a wait with a timeout could mistake for the timeout. So leave
+  // the value out.
   if (signal?.isEmpty && ended.spec.ms !== undefined) return { step, node, bytes }
   return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
 }
@@ -90,6 +100,7 @@ function readyOutcomes(run: FunctionRun): ReadyOutcome[] {
     .map((number) => {
       const node = nodeAt(run, number)
       const outcome = storedOutcomeOf(run, node)
+      // Send a spilled value along if it is still in memory, which saves the job a read.
       const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
       return encoded === undefined ? outcome : { ...outcome, encoded }
     })

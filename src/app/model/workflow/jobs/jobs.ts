@@ -1,6 +1,11 @@
 /**
  * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
  * may be running copies of the same job, and only one result is accepted.
+ *
+ * A *notice* is a report that leaves its job open. A *late result* is the success of a handler whose result the run
+ * could not use, for example after a timeout. The run records it, because its effect may need undoing. A job that was
+ * lost with its host repeatedly is a *suspect*: it may be causing the crashes. A worker starts one suspect at a time,
+ * to find out which one does.
  */
 
 import { assertNever } from '../../../../common/base/assert.js'
@@ -29,7 +34,9 @@ const CRASHES_MAX = 3
 export interface JobId {
   readonly startedAt: number
   readonly node: number
+  /** Counts the attempts of the step `node`. */
   readonly jobNumber: number
+  /** Changes when an operator restarts the step. */
   readonly execution: number
 }
 
@@ -45,13 +52,15 @@ export type JobOutcome = (
   | ({ readonly type: 'late' } & LateResult)
   /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
   | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
-  /** Notices that leave the job open: it is about to start as a suspect, has progressed, or was aborted by a shutdown. */
+  /** The job is about to start as its worker's only suspect. */
   | { readonly type: 'suspected' }
-  /** See `Job.reportsStart`. */
+  /** The handler has begun. Only a task with a rate limit reports this. */
   | { readonly type: 'started' }
-  /** See `WorkerNode.overdueOn`. */
+  /** The handler is still running, long after its attempt has failed. */
   | { readonly type: 'overdue' }
+  /** The report only carries a checkpoint or output. */
   | { readonly type: 'progressed' }
+  /** The worker has aborted the job in order to shut down. */
   | { readonly type: 'interrupted' }
   /** The run has cancelled the job, and the handler has ended without a reliable outcome. */
   | { readonly type: 'aborted' }
@@ -105,6 +114,7 @@ export function mayJoinSuspects(node: WorkerNode): boolean {
   return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
 }
 
+/** Returns the arguments of a task's handler. A compensation also gets the outcome of the step that it undoes. */
 export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
   const { compensates } = node.spec
   const values = inputValues(run, node)
@@ -149,7 +159,8 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
     const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
     if (isNewer && roomError(run, node, progress.bytes) === null)
       ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
-    // This precedes the outcome, which may start the step's compensation.
+    // Record a late result before the outcome. The outcome may start the step's compensation, which must know of that
+    // result.
     const late = outcome.type === 'late' ? outcome : outcome.late
     if (late !== undefined) {
       const { value, error } = late
@@ -157,6 +168,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
       ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
       reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
     }
+    // The step's output must be that of the handler whose result is used, so discard what another call has written.
     if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, node)
     recordOutcome(ctx, node, report)
   })
@@ -201,6 +213,7 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
       if (sizeError === null) {
         // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
         const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
+        // Only an uncertain step can have had several handlers, so only it needs the id to tell their reports apart.
         return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
       }
       const error = `${sizeError.code}: ${sizeError.message}`

@@ -1,6 +1,11 @@
 /**
- * Decides which values to move from a run's state to the bucket, so that results which are small enough by themselves
- * cannot add up to more than a run holds. Like the tasks to dispatch, this follows from the state alone.
+ * Decides which values to *offload*: to move from a run's state to the *bucket*, the store for large values, and to
+ * replace with a reference (`LargeValue`). Otherwise results that are small enough by themselves could add up to more
+ * than a run holds.
+ *
+ * The run's host asks `nodeToOffload`, writes the value of `offloadOf` to the bucket, and calls `recordOffload` if the
+ * value `isStillHeld`. A map that is still running offloads the results that it has so far as a *page*, which links to
+ * the previous page.
  */
 import { isEqualValue } from '../../entity/equality.js'
 import { withEffects } from '../effects/effects.js'
@@ -83,6 +88,10 @@ function movableBytesOf(node: NodeState): number {
   return node.bytes + (childrenOf(node)?.bytes ?? 0)
 }
 
+/**
+ * A value stays if it goes into a command to an entity, which cannot take a reference, unless its map has already begun
+ * to use pages.
+ */
 function mayOffload(run: RunState, node: NodeState): boolean {
   if (node.status !== 'completed')
     return node.spec.type === 'map' && (childrenOf(node)?.largeBytes !== undefined || !feedsCommand(run, node))

@@ -1,6 +1,9 @@
 /**
  * The limits on what one turn of a workflow function may add to the state of its run: steps, children, bytes and
  * published values. Each check returns a message that describes the excess, or undefined if there is none.
+ *
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. `leaving` is
+ * that step, if it leaves the state with this turn and so makes room.
  */
 
 import { CHILDREN_MAX, NODES_MAX } from '../graphs/graph.js'
@@ -28,7 +31,10 @@ export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: N
   return problem && `with ${last === undefined ? 'its result' : `the step ${last.name}`}, ${problem}`
 }
 
-/** The function's own node does not count, and the delivered steps that are retained have their own limit. */
+/**
+ * Checks the number of open steps. The 1 that is subtracted is the node of the function itself. Steps that stay in the
+ * state after their delivery do not count either, because they have a limit of their own.
+ */
 function excessOfSteps(
   run: FunctionRun,
   { steps = [], closes = [] }: TurnEvent,

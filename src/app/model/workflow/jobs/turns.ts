@@ -2,6 +2,8 @@
  * Commits the turns that a workflow function has taken on a worker. In a *turn*, the function receives the outcome of
  * one step, and runs until it has to wait again. Each becomes an event, which changes the run, and an entry of the
  * journal, from which the function can be replayed.
+ *
+ * An *inline step* is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker.
  */
 
 import { HandlerContext } from '../../entity/context.js'
@@ -80,7 +82,10 @@ export function journalTurnOf(
   }
 }
 
-/** Whether the outcome that a turn has received is the one that the run has. */
+/**
+ * Whether the outcome that a turn has received is the one that the run has. The first turn has no `node`. An *early*
+ * turn has used the result of an inline step before its commit, and is valid only if the run has accepted that result.
+ */
 function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, completed: ReadonlySet<number>): boolean {
   if (node === undefined) return needsFirstTurn(run.function)
   return run.nodes[node]?.delivery === 'ready' && (!isEarly || completed.has(node))
@@ -110,7 +115,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
   }
 }
 
-/** After a replay, a function reports all its values again. */
+/** Whether the run already has this value of `ctx.publish`. After a replay, a function reports all its values again. */
 function isPublished(run: FunctionRun, { name, value }: PublishedValue): boolean {
   return run.function.published.some((each) => each.name === name && isEqualValue(each.value, value))
 }
@@ -120,7 +125,10 @@ function newAnswersOf(run: FunctionRun, { answers = [] }: TurnReport): UpdateAns
   return answers.filter(({ update }) => run.function.openUpdates.some(([id]) => id === update))
 }
 
-/** Also deletes the answers that the run is about to forget. */
+/**
+ * Writes the rows from which the senders of updates read their answers, and deletes the oldest ones, which the run is
+ * about to forget.
+ */
 function writeAnswers(ctx: RunContext, run: FunctionRun, answers: readonly UpdateAnswer[]): void {
   const { answeredUpdates } = run.function
   const write = (update: string, value: Uint8Array | null) => {
@@ -141,6 +149,10 @@ function deliveryOf(run: FunctionRun, node: NodeState): Pick<StoredTurn, 'outcom
   }
 }
 
+/**
+ * Returns how `run.graph()` will show the step, without its value. An inline step that succeeded at once gets a short
+ * form.
+ */
 function shownOf(run: FunctionRun, node: NodeState): GraphNode | PlainStep {
   const { spec, status, updatedAt, startedAt = updatedAt, asked } = node
   const tookOneAttempt = isActionNode(node) && node.failures === 0 && !node.isUncertain && !node.hasLateResult

@@ -6,6 +6,11 @@
  * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout
  *   or a failure it is *unwinding*. After a return, its handlers and the losers of its races finish.
  * - `closed`: it takes no more turns. The run stops and compensates, or waits for the steps that still do work.
+ *
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The function
+ * itself is a task of its run, with its *own node*, and each execution of it on a worker is a *job*. An *inline step*
+ * is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker. A *wait* is a step that
+ * does no work, such as a sleep, and a *handler* is a wait that passes each signal of one name to a callback.
  */
 
 import type { CancelReason } from '../api/types.js'
@@ -43,6 +48,10 @@ export const REFUSALS_MAX = 1_000
  */
 const ACTIVE_INLINE_MAX = 100
 
+/**
+ * Derives the consequences of an event: moves the steps on, changes the phase, and starts a job if the function has
+ * work.
+ */
 export function advanceFunction(run: FunctionRun, at: number): void {
   const state = run.function
   const own = functionNodeOf(run)
@@ -67,6 +76,7 @@ export function beginUnwinding(run: FunctionRun, reason: Stop, at: number): void
 export function beginCleanup(run: FunctionRun, at: number): void {
   const deadline = at + (run.cleanupTimeoutMs ?? CLEANUP_TIMEOUT_MS_DEFAULT)
   if (run.function.phase.name === 'active') run.function.phase = { name: 'cleanup', deadline }
+  // Put every step on the agenda, so that `advanceSteps` cancels or abandons it if the new phase requires that.
   for (const node of functionSteps(run)) touch(node)
 }
 
@@ -85,7 +95,11 @@ export function closeFunction(run: FunctionRun, at: number): void {
   }
 }
 
-/** Whether a closed round must still wait. The next round would forget a child, but a completed run keeps track of it. */
+/**
+ * Whether a closed round must still wait for steps. After a return, it need not wait for children that run by
+ * themselves, because a completed run keeps track of them. Before a new round it must, because that round would forget
+ * them.
+ */
 export function hasRemainingSteps(run: FunctionRun): boolean {
   const index = indexOf(run)
   const ownNode = isSettled(functionNodeOf(run)) ? 0 : 1
@@ -93,6 +107,7 @@ export function hasRemainingSteps(run: FunctionRun): boolean {
   return index.total('unsettled') > ownNode + notAwaited
 }
 
+/** Moves on the steps on the *agenda*, which are those that have changed, and then starts the queued inline steps. */
 function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
   const willContinue = ending?.type === 'continued' && unwinding === undefined
@@ -136,12 +151,14 @@ function holdBackLimitedSteps(run: FunctionRun, at: number): void {
   const index = indexOf(run)
   for (const node of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
     if (node.spec.type !== 'step' || node.spec.limits === undefined) continue
-    // No job has started this attempt: a job reports all those that it has, and `loseJob` has dealt with the others.
+    // This attempt has not begun, so it must not count toward a rate. A job that ends in order reports every attempt
+    // that it has started, and `loseJob` has already taken the attempts of a lost job out of 'running'.
     if (node.status === 'running') setMayHaveStarted(run, node.number, false)
     setStatus(node, 'pending', at)
   }
 }
 
+/** Closes the function before the deadline, if its cleanup has finished or cannot finish. */
 function maybeEndCleanup(run: FunctionRun, at: number): void {
   const { ending, unwinding, refusals } = run.function
   const own = functionNodeOf(run)
@@ -158,9 +175,11 @@ function endRound(run: FunctionRun, at: number): void {
   const state = run.function
   const own = functionNodeOf(run)
   delete state.job
-  // The next round needs the owner's code, and so is started by the commit's effects.
+  // The next round uses the newest version that this host has. A reducer cannot know that, so
+  // effects/function-effects.ts starts the round.
   if (state.ending?.type === 'continued') return
   if (own.status !== 'completed') setStatus(own, 'completed', at, state.ending)
+  // The function's own node has the result now, so drop this second copy.
   state.ending = { type: 'returned', ...NO_VALUE }
   setRunStatus(run, 'completed', at)
 }
@@ -174,5 +193,6 @@ function abandon(run: FunctionRun, node: NodeState, at: number): void {
 
 function cancelReasonOf(reason: Stop): CancelReason {
   if (reason.status === 'cancelled') return 'cancel'
+  // An error that belongs to no step is the timeout of the run.
   return reason.error.step === NO_STEP ? 'timeout' : 'failure'
 }

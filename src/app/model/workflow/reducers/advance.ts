@@ -1,4 +1,11 @@
-/** Derives all consequences of an event: which nodes start or are skipped, and the status of the run. */
+/**
+ * Derives all consequences of an event: which nodes start or are skipped, and the status of the run.
+ *
+ * A *node* is the state of one step of the run. A workflow is either a *graph*, which declares all its steps at the
+ * start, or a *function*, which asks for steps as it runs. This file advances graphs, and passes functions and stopping
+ * runs on. The index's *agenda* has the nodes that have changed, or whose inputs have. A node is *settled* once it has
+ * ended, and *stuck* if it has failed permanently and awaits repair.
+ */
 
 import { type Edge, isEdge, type NodeInput } from '../graphs/graph.js'
 import { type ActionNode, NO_VALUE, type NodeState } from '../state/node.js'
@@ -22,7 +29,7 @@ export function advance(run: RunState, at: number): void {
   else advanceGraph(run, at)
 }
 
-/** Stops a run. A function that has begun gets to unwind first. */
+/** Stops a run. A function that has begun first gets to run its `catch` and `finally` blocks. */
 export function requestStop(run: RunState, reason: Stop, at: number): void {
   if (!isFunctionRun(run) || run.isWaiting || needsFirstTurn(run.function)) return stop(run, reason, at)
   beginUnwinding(run, reason, at)
@@ -33,6 +40,7 @@ export function requestStop(run: RunState, reason: Stop, at: number): void {
 function advanceGraph(run: RunState, at: number): void {
   const index = indexOf(run)
   for (const node of index.agenda()) {
+    // Compensations start only in a stopping run, and restart inputs are set only by an operator.
     if (!isForwardStep(node)) continue
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.kind === 'wait') continue
@@ -40,12 +48,15 @@ function advanceGraph(run: RunState, at: number): void {
     if (node.status === 'stuck' && !node.isResultLost && isCaught(run, node)) setStatus(node, 'failed', at)
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
   }
+  // A graph does not wait for signals that have not come, unless a step or its result needs them.
   const isOpen = index.total('unsettled') > index.total('optionalSignals') || readiness(run, [run.result]) === 'missing'
   setRunStatus(run, isOpen ? openStatusOf(run) : 'completed', at)
 }
 
 function advancePending(run: RunState, node: NodeState, at: number): void {
   const { type, inputs } = node.spec
+  // A catch has its source's error as its value if the source has failed, and is skipped if it has ended in another
+  // way.
   if (type === 'catch') {
     const source = actionAt(run, (inputs[0] as Edge).node)
     if (source.status === 'failed') setStatus(node, 'triggered', at, { value: stepErrorOf(source), bytes: 0 })
@@ -59,9 +70,11 @@ function advancePending(run: RunState, node: NodeState, at: number): void {
   else startAction(run, node, at)
 }
 
+/** Whether the state of this step makes the whole run fail, which only happens with `onFailure: 'fail'`. */
 function failsRun(run: RunState, node: ActionNode): boolean {
   if (run.onFailure !== 'fail') return false
-  // The step has succeeded, so neither a catch nor a parent run may treat it as a failure.
+  // The step has succeeded, and only its result could not be stored. Neither a catch nor a parent run (a run with
+  // `parentScope` has one) may treat that as a failure, so the step stays stuck.
   if (node.isResultLost && (isCaught(run, node) || run.parentScope !== undefined)) return false
   // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
   const hasFailedItem = node.status === 'running' && node.kind === 'children' && node.error !== null

@@ -1,6 +1,11 @@
 /**
  * The events that only the runs of workflow functions have. The function runs on a worker as a *job*, which reports its
  * *turns*: in each, the function receives the outcome of one step, and runs until it has to wait again.
+ *
+ * A *round* lasts until the function returns or continues as new. The *journal* is the stored list of the turns of one
+ * round, from which the function is replayed. `entries` is its length. An *inline step* is the body of a `ctx.step` or
+ * `ctx.transaction`, which runs on the function's own worker. Each reducer changes the run's state, and `advance` then
+ * derives the consequences, such as which steps start.
  */
 
 import type { NodeSpec } from '../graphs/graph.js'
@@ -44,12 +49,17 @@ export const functionReducers = {
   jobEnded: reducer((run, { at, hasFailed }: { at: number; hasFailed?: true }) => {
     delete run.function.job
     for (const node of indexOf(run).members('runningInline')) touch(node)
+    // The report of the failure follows in the same commit, and sets the status of the function's node.
     if (hasFailed) return
     setStatus(functionNodeOf(run), 'pending', at)
     advance(run, at)
   }),
+  /** The function has taken a turn. */
   resumed: reducer(applyTurn),
-  /** The function has not caught the failure of a step, which now waits for a repair. */
+  /**
+   * The function has not caught the failure of a step, which now waits for a repair. `isWithdrawn` says that the turn
+   * which delivered the failure was already in the journal, which gets one more entry to take that turn back.
+   */
   uncaught: reducer((run, { at, node, isWithdrawn }: { at: number; node: number; isWithdrawn?: true }) => {
     const state = run.function
     const step = nodeAt(run, node)
@@ -58,13 +68,16 @@ export const functionReducers = {
     step.delivery = 'uncaught'
     setStatus(step, 'stuck', at)
   }),
+  /** The whole failure of a step has moved from the state to a row of the journal. */
   failureSpilled: reducer((run, { node }: { node: number }) => {
     const step = actionAt(run, node)
     step.wholeFailure = 'spilled'
     touch(step)
   }),
 
+  /** An operator has taken the function back to an earlier turn. */
   restarted: reducer(restarted),
+  /** A signal or an update has entered the inbox. `key` is remembered in order to recognize a repetition. */
   signalQueued: reducer((run, { key, ...signal }: QueuedSignal & { key?: SignalKey }) => {
     const state = run.function
     state.signals.push(signal)
@@ -74,6 +87,7 @@ export const functionReducers = {
   }),
   /** The run has ended with unread signals. They stay in its state, where `run.graph()` finds them. */
   signalsDiscarded: reducer((_run, _: { at: number; error: string }) => {}),
+  /** The oldest of the new warnings has been put into the history. */
   warned: reducer(({ function: state }, { error }: { at: number; error: string }) => {
     state.newWarnings.shift()
     state.warnings = [...state.warnings, error].slice(-WARNINGS_MAX)
@@ -113,6 +127,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE
   const own = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
+  // Job numbers keep rising too, so that a report from the last round cannot pass for one of this round.
   own.jobNumber = functionNodeOf(run).jobNumber
   own.asked = { at, after: null, bytes }
   for (const node of functionSteps(run)) removeStep(run, node)
@@ -122,6 +137,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   state.entries = 0
   state.refusals = 0
   state.phase = { name: 'active' }
+  // Only the updates that are still in the inbox can be answered by the new round.
   state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
   delete state.ending
   advance(run, at)

@@ -1,7 +1,12 @@
 /**
- * Delivers a function's signals, updates and timeouts in the order in which they came (decision 0122).
+ * Delivers a workflow function's signals, updates and timeouts in the order in which they came (decision 0122).
  *
- * Only the oldest signal is matched with its wait, because the turn that receives it may open and close other waits.
+ * Signals and updates are queued in the run's *inbox*. The function takes them with *waits*: steps such as
+ * `ctx.signal`, a handler or a sleep. A wait that is *matched* with a signal has ended, and joins `ready`, the list of
+ * the steps whose outcomes the function has yet to receive. It receives one outcome in each *turn*, and then runs until
+ * it has to wait again.
+ *
+ * Only the oldest signal that has a wait is matched, because the turn that receives it may open and close other waits.
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
@@ -91,6 +96,7 @@ export function deliverableSteps(run: FunctionRun): readonly number[] {
   const position = ready.indexOf(match.node.number)
   if (isCrowded(run))
     return [...ready.filter((number) => signalFor(run, nodeAt(run, number)) === undefined), match.node.number]
+  // Stop after the last outcome that must precede the signal, and let the signal overtake the rest.
   const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(nodeAt(run, number), match.signal))
   return [...ready.slice(0, lastEarlier + 1), match.node.number]
 }
@@ -100,7 +106,10 @@ function isCrowded(run: FunctionRun): boolean {
   return index.total('nodes') - index.total('delivered') > CROWDED_STEPS
 }
 
-/** A sleep may end before an earlier signal is delivered. A timeout would claim that no signal has come. */
+/**
+ * Whether an expired wait may end before an earlier signal is delivered. In a crowded run, a sleep may. A wait with a
+ * timeout may not, because the function would wrongly conclude that no signal had come.
+ */
 function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
   return spec.type === 'timer' && isCrowded(run)
 }

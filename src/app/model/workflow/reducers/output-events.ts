@@ -1,6 +1,9 @@
 /**
  * The events of a run that concern its output, the stream of chunks that its steps write for `run.output()`.
  * effects/output.ts decides when they are emitted.
+ *
+ * A step's *writer* is the call of its handler whose chunks count as the step's output. A *reset* tells readers to
+ * discard what a step has written so far, for example because it is retried.
  */
 
 import type { OutputContent } from '../rows/output-rows.js'
@@ -20,6 +23,7 @@ export const outputReducers = {
   outputReset(state: RunEntityState, { node }: { node?: number; step: string }): void {
     if (node !== undefined) setWriter(state, node, undefined)
   },
+  /** A child has begun to write, so this run's stream gets a link to the child's stream. */
   childWrote(state: RunEntityState, _: ChildOutput): void {
     startedRun(state).hasOutput = true
   },
@@ -35,7 +39,10 @@ export function outputOfEvent(name: string, data: unknown): OutputContent[] {
   return name === 'childWrote' ? [{ type: 'child', ...(data as ChildOutput) }] : []
 }
 
-/** The name of a step in the stream. Later rounds of a function repeat names, but must not reset the earlier steps. */
+/**
+ * The name of a step in the stream. A function that has continued as new is in a later *round*, whose steps may repeat
+ * earlier names. The suffix keeps a reset of such a step from discarding the earlier step's output.
+ */
 export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): string {
   const round = run.function?.round ?? 0
   return round === 0 ? name : `${name}@${round}`

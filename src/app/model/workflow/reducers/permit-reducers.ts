@@ -1,6 +1,9 @@
 /**
  * The events that track the permits of a run. A step or a run with a limit needs a *permit* from that limit's entity
  * before it may start. effects/permits.ts requests and releases them.
+ *
+ * A permit is requested, perhaps queued, and then granted. Work that has all its permits is *admitted*, and may start
+ * from then on. The permit is *used* once the work is known to have begun, and is finally released.
  */
 
 import { assert } from '../../../../common/base/assert.js'
@@ -30,6 +33,7 @@ export const permitReducers = {
     permitIndexOf(run).add({
       serial,
       limit,
+      // The permit is for the attempt that is about to start, which will have the next job number.
       ...(node !== undefined && { node, jobNumber: actionAt(run, node).jobNumber + 1 }),
     })
   },

@@ -1,4 +1,10 @@
-/** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
+/**
+ * The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest, such as which
+ * steps start. `touch` tells the run's index that a step has changed.
+ *
+ * A *node* is the state of one step of the run. A workflow is either a *graph*, which declares all its steps at the
+ * start, or a *function*, which asks for steps as it runs. The *outbox* has the run's undelivered messages.
+ */
 
 import { NO_STEP } from '../errors/failure.js'
 import { type Graph, nodeNames } from '../graphs/graph.js'
@@ -40,6 +46,7 @@ import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
 import { stop } from './stop.js'
 
+/** A *late result* is the success of a handler whose result the run could not use, for example after a timeout. */
 interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
   readonly execution: number
   readonly value?: unknown
@@ -66,7 +73,7 @@ export const reducers = {
   ...stepReducers(childEvents),
   ...stepReducers(waitEvents),
   ...stepReducers({ timerFired, overridden }),
-  /** The same commit starts the next run. */
+  /** An ended run gives up its id. The same commit starts the next run under that id. */
   replaced(state: RunEntityState, predecessor: Predecessor): void {
     delete state.run
     state.predecessor = predecessor
@@ -125,7 +132,7 @@ export const reducers = {
   intentChanged: bookkeeping((node, { intent }: { node: number } & Pick<TransactionNode, 'intent'>) => {
     asKind('transaction', node).intent = intent
   }),
-  /** The result of a step was moved to the bucket, to make room in the run. */
+  /** The result of a step was stored outside the run, to make room. `value` is the reference that replaces it. */
   offloaded: bookkeeping((node, { value, bytes }: NodeEvent & SizedValue) => {
     forgetValueHash(node)
     node.value = value
@@ -150,6 +157,7 @@ export const reducers = {
     rememberResult(node, e)
     node.hasLateResult = true
     if (e.isHandled) return
+    // A compensation of this step may have run before the late effect, and must then be looked at again.
     const reopensRun = noteLateResult(run, e.node, e.item)
     if (reopensRun) advance(run, e.at)
   },
@@ -205,12 +213,16 @@ function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
   }
   // A signal that has a value was sent with a delay, and has not timed out.
   if (holdsValue(node)) return
+  // A function's wait is only marked here. inbox.ts ends it once the signals that came earlier are delivered.
   if (run.function !== undefined) node.expiredAt = dueAt
   else if (node.spec.onTimeout === 'fail')
     stop(run, timeoutOf(node.name, `the signal ${node.name} did not arrive in time`), at)
   else expireWait(node, at)
 }
 
+/**
+ * An operator has replaced the value of a step. The failed steps that take that value start again, where that is safe.
+ */
 function overridden(node: NodeState, e: NodeEvent & SizedValue, run: RunState): void {
   node.value = e.value
   node.bytes = e.bytes

@@ -1,6 +1,12 @@
 /**
- * Takes the run of a workflow function back to the moment before one of its turns. That turn and all later ones are
- * *withdrawn*: the steps that they asked for are forgotten, and the function takes those turns again.
+ * Applies an operator's restart, which takes the run of a workflow function back to the moment before one of its turns.
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The *journal*
+ * is the stored list of turns.
+ *
+ * That turn and all later ones are *withdrawn*: the steps that they asked for are forgotten, and the function takes
+ * those turns again. The steps that earlier turns asked for are kept, and do not run again. If a withdrawn turn has
+ * received the outcome of a kept step, that outcome is delivered again from the journal. The step has usually left the
+ * state by then, so a *placeholder* node stands in for it.
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
@@ -50,7 +56,10 @@ export interface RestartedEvent {
   /** The steps from this number on are withdrawn. */
   readonly firstNumber: number
   readonly redeliveries: readonly Redelivery[]
-  /** The waits that the first withdrawn turn has closed. With other code or at another time, it may leave them open. */
+  /**
+   * The kept waits that the first withdrawn turn has ended, such as a condition that held. They are opened again,
+   * because with other code or at another time the turn may leave them open.
+   */
   readonly reopened: readonly number[]
 }
 
@@ -65,13 +74,15 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
   for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
   for (const number of reopened) resume(nodeAt(run, number), at)
+  // The command appends one entry to the journal, which records the withdrawal.
   state.entries++
   // Every turn but the first delivers an outcome, so with nothing to deliver again, the first turn was withdrawn.
   if (redeliveries.length === 0) state.startsOver = true
   if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending
   state.phase = { name: 'active' }
-  // The function's next turn publishes again the values that still hold.
+  // Drop what `ctx.publish` has published since the function last continued as new. The next turn publishes again the
+  // values that still hold.
   state.published = state.published.filter(({ round }) => round < state.round)
   const own = functionNodeOf(run)
   setStatus(own, 'pending', at, NO_VALUE)
@@ -95,7 +106,8 @@ function makeReady(run: RunState, { name, number, status, entry }: Redelivery, a
   }
   touch(node)
   node.delivery = 'ready'
-  // A step that still has its failure may be retried, and then gets another outcome.
+  // Read the outcome from the journal, except for a failed step that is still in the state. An operator may retry such
+  // a step, which then gets another outcome.
   if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
 }
 

@@ -1,7 +1,11 @@
 /**
- * A run that fails or is cancelled *stops* (decision 0063). It first waits until none of its steps is running, so that
- * a refund cannot overtake its charge. It then runs its compensations, one at a time. A child that is stuck in its own
- * compensations holds back only those of its step (decision 0088).
+ * A run that fails or is cancelled *stops* (decision 0063). It first waits until none of its *forward* steps, the
+ * ordinary ones, is running, so that a refund cannot overtake its charge. It then runs its *compensations*, the steps
+ * that undo forward steps: one at a time, and those of the last step first.
+ *
+ * A child that is stuck in its own compensations holds back only the compensations of the step that started it
+ * (decision 0088). The others *overtake* those. A step is *settled* once it has ended, and a compensation is
+ * *untouched* until it is started or left to an operator.
  */
 
 import { type ActionNode, noChildren } from '../state/node.js'
@@ -58,9 +62,10 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
     if (!isSettled(node)) return setRunStatus(run, openStatusOf(run), at)
   }
   if (index.total('unsettled') > 0) return setRunStatus(run, openStatusOf(run), at)
-  // The compensation that had overtaken another has just ended.
+  // The loop has passed over a compensation because another was under way. That other one has now ended, so look again.
   if (!compensations.every(isSettled)) return advanceStop(run, reason, at)
-  // A child that has done all its work and undone none must say so, or its parent would not compensate it.
+  // The stop may have come too late to prevent anything. A child that has done all its work and has no compensations
+  // completes instead, so that its parent knows that there is something to undo.
   const hasDoneAll =
     compensationsOf(run).length === 0 && forwardSteps(run).every((node) => hasValue(node) || node.status === 'skipped')
   if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
@@ -75,7 +80,10 @@ function startCompensation(run: RunState, node: ActionNode, at: number): void {
   else awaitDecision(run, node, at)
 }
 
-/** Only an operator can find out whether the late effect came before or after this compensation. */
+/**
+ * Handles a compensation whose step has reported a success after the compensation had been started or skipped. Only an
+ * operator can find out whether that effect came before or after the compensation.
+ */
 function reopenCompensation(run: RunState, node: ActionNode, at: number): void {
   const items = node.kind === 'children' ? node.lateItems : undefined
   delete node.missedLateResult

@@ -1,23 +1,30 @@
 /**
  * What a workflow function can do in one *turn*, in which it receives the outcome of one step, and runs until it has to
  * wait again.
+ *
+ * The function's worker collects these actions and reports them to the run, which applies them and stores them in its
+ * *journal*. A *wait* is a step that does no work, such as a sleep. A *race* is `ctx.race`, which cancels the steps of
+ * the branches that lose.
  */
 
 import type { NodeSpec } from '../graphs/graph.js'
 import type { SizedValue } from '../state/node.js'
 import type { Ending } from '../state/run.js'
 
-/** A step that a turn asks for. In a compensation, `spec.compensates` is an index into the steps of the same turn. */
+/**
+ * A step that a turn asks for. If it is a compensation, `spec.compensates` is the index of the step that it undoes,
+ * among the steps of the same turn.
+ */
 export interface NewStep {
   readonly name: string
   readonly spec: NodeSpec
   /** What the step counts toward the run's size limit. */
   readonly bytes: number
-  /** See `ActionNode.cause`. A wait has none. */
+  /** The hash from which the step's idempotency key derives. A wait has none. */
   readonly cause?: string
-  /** See `JournalStep.hash`. */
+  /** A hash of what the step was given, which a replay compares with the one in the journal. */
   readonly hash?: string
-  /** The step's branch had already lost its race. */
+  /** The step is cancelled before it starts, because its branch had already lost its race. */
   readonly isRefused?: true
 }
 
@@ -40,6 +47,7 @@ export interface UpdateAnswer {
 /** What the function has done in one turn. */
 export interface TurnActions {
   readonly steps: NewStep[]
+  /** The ids of the `ctx.patched` calls that the turn has recorded. */
   readonly patches: string[]
   /** The steps that have lost a race. The function still receives their outcomes. */
   cancels?: string[]

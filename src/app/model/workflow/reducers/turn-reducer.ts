@@ -1,6 +1,10 @@
 /**
  * Applies one turn of a workflow function to the state of its run. In a *turn*, the function receives the outcome of
  * one step, and runs until it has to wait again. On the way it may ask for new steps, cancel others, or end.
+ *
+ * A *node* is the state of one step of the run. The function itself has one too. A *wait* is a step that does no work,
+ * such as a sleep or the wait for a signal. The function *closes* a wait when it ends the wait by itself, as when a
+ * condition holds. A *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
 import { type NodeState, newNode } from '../state/node.js'
@@ -17,8 +21,11 @@ import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-ac
 export const REMEMBERED_KEYS_MAX = 1_000
 /** The limits on the delivered steps that stay in the state because something may still happen to them. */
 const RETAINED_MAX = { steps: 100, bytes: 64 * 1024 }
-/** No turn delivers a closed wait, so `run.graph()` finds it only in the state. */
+/**
+ * The state keeps this many closed waits. The journal has no outcome for them, so `run.graph()` finds them only here.
+ */
 const CLOSED_WAITS_MAX = 20
+/** A stopping run refuses new steps, and warns of this many by name. */
 const REFUSALS_NAMED = 5
 
 export interface TurnEvent
@@ -73,12 +80,16 @@ function deliver(run: FunctionRun, node: NodeState, { askedForNothing }: { asked
   const signal = signalFor(run, node)
   if (signal !== undefined) signals.splice(signals.indexOf(signal), 1)
   closeStep(run, node, 'delivered')
+  // A step also stays if its compensation may need it, or if it has not ended, like a cancelled child that is stuck.
   if (hasCompensation(node) || !isSettled(node)) return
+  // A turn that has asked for further steps has evidently handled the failure. With `onFailure: 'fail'`, an uncaught
+  // failure fails the run, and so no turn is taken back.
   const canBeWithdrawn = node.status !== 'completed' && askedForNothing && run.onFailure !== 'fail'
   if (isActionNode(node) && (canBeWithdrawn || node.isUncertain)) limitRetainedSteps(run)
   else removeStep(run, node)
 }
 
+/** Removes the oldest of the steps that `deliver` has left in the state, until the rest are within `RETAINED_MAX`. */
 function limitRetainedSteps(run: FunctionRun): void {
   let bytes = 0
   const newestFirst = indexOf(run).members('retained').reverse()
@@ -138,6 +149,9 @@ function publish(state: FunctionState, { name, value, bytes }: PublishedValue): 
   state.published.push({ name, value, bytes, version: state.lastPublishedVersion, round: state.round })
 }
 
+/**
+ * If the function has ended, in this turn or before, begins its cleanup, and closes it once it needs no further turns.
+ */
 function applyEnding(run: FunctionRun, { at, ending, isCleaningUp }: TurnEvent): void {
   const state = run.function
   if (ending !== undefined) {

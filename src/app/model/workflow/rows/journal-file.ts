@@ -1,8 +1,16 @@
-/** The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads. */
+/**
+ * The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads.
+ *
+ * A *journal* is the stored list of a workflow function's *turns*: the outcomes that it received, and the steps that it
+ * then asked for.
+ */
 import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
 import type { Journal, JournalTurn } from '../api/types.js'
 
-/** It tells this form from a `Journal`, whose values may look like the tags of `valueToJson`. */
+/**
+ * Marks the JSON form, in which values such as dates are written as tagged objects. Only that form may be decoded,
+ * because a plain `Journal` can have user values that merely look like such tags.
+ */
 const FORMAT = 'holdfast-journal/1'
 
 export function journalToJson(journal: Journal): unknown {

@@ -3,6 +3,9 @@
  *
  * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The journal lists the
  * committed turns of one round. Its rows are written with the run's commits, and never change.
+ *
+ * A *round* lasts until the function returns or continues as new. A turn is taken back by appending a `Withdrawal`,
+ * after which replays skip it. A value that is too large for a turn is *spilled* to a row of its own.
  */
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
 import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
@@ -50,7 +53,7 @@ export interface Withdrawal {
 
 export type JournalEntry = StoredTurn | Withdrawal
 
-/** Answers outlive their rounds, so they are stored under one that does not exist. */
+/** The answers to updates must outlive their rounds, so they are stored under a round number that no round has. */
 export const ANSWERS_ROUND = -1
 
 export const journalKeys = {

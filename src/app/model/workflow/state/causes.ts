@@ -1,8 +1,11 @@
 /**
- * A *cause* is a hash that identifies a run or a step by what it is for (decision 0146). It contains no time, revision or
- * step number, so work that is repeated after a restore has the same cause. Idempotency keys and child ids derive from it.
+ * A *cause* is a hash that identifies a run or a step by what it is for (decision 0146). Idempotency keys and child ids
+ * derive from it. It contains no time, revision or step number. So if the cluster is restored from a backup and repeats
+ * a charge, the charge has the same key, and the payment provider can deduplicate it.
  *
- * The steps of a workflow function get their causes from its execution; see `StepCauses`.
+ * This file computes the causes of runs, of a graph's steps, and of children. The causes of a workflow function's steps
+ * are computed on its worker, by `StepCauses`. A node's `execution` changes when an operator restarts the step. It is
+ * hashed too, because such a repetition is meant to take effect.
  */
 import { assert } from '../../../../common/base/assert.js'
 import type { Sender } from '../../entity/context.js'
@@ -30,7 +33,7 @@ export interface StepKeys {
 export interface CauseSeed {
   /** The row `keys.salt`, which keeps idempotency keys apart from those of other clusters. */
   readonly salt: string | undefined
-  /** See `StoredShardSummary.erasedRuns`. */
+  /** Counts the ids of the shard's erased runs, so that a new run under such an id gets another cause. */
   readonly erasedRuns: UseCounts
 }
 
@@ -43,7 +46,7 @@ export function causeSeedOf({ driverData }: Sender): CauseSeed {
 
 interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
   readonly owner: string | undefined
-  /** See `ChildOptions.inheritedCause`. */
+  /** For a child with a generated id, the result of its parent's `childCauseOf`. */
   readonly inheritedCause: string | undefined
 }
 
@@ -53,13 +56,16 @@ export function runCauseOf(sender: Sender, { predecessor }: RunEntityState, star
   const { salt, erasedRuns } = causeSeedOf(sender)
   const input = hashOfHeldValue(start.input)
   if (start.inheritedCause !== undefined) return digest(start.inheritedCause, input)
-  // The id of a scheduled run contains the time of its occurrence, and so is used once.
+  // A chosen id can be used again, after its run was erased or replaced, and the new run must get new keys. So the
+  // cause includes how often the id was erased, and how often a run with this input was replaced. The generated id of a
+  // child or of a scheduled run is used only once.
   const uses = isReusableId(key.id)
     ? [ordinalOf(erasedRuns, key.id), ordinalOf(predecessor?.inputs ?? NO_USES, input)]
     : []
   return digest(salt, ...key.shard, key.id, start.owner, start.fairnessKey, input, ...uses)
 }
 
+/** Whether the id was chosen by a user, and not generated for a child or a scheduled run. */
 export function isReusableId(id: string): boolean {
   return !id.startsWith(CHILD_ID_PREFIX)
 }
@@ -72,12 +78,16 @@ export function graphStepCauseOf(run: RunState, node: ActionNode): string {
   return digest(node.name, undone, ...values)
 }
 
-/** Returns the cause of a function's current round. Each restart changes it, so that steps do run again. */
+/**
+ * Returns the cause of a function's current *round*, which lasts until it returns or continues as new. Each restart
+ * changes the cause, so that the steps do run again. A graph has no rounds, and gets the cause of its run.
+ */
 export function roundCauseOf(run: RunState): string {
   return run.function === undefined ? run.cause : digest(run.cause, run.function.round, functionNodeOf(run).execution)
 }
 
 export function stepKeysOf(run: RunState, node: ActionNode): StepKeys {
+  // `keyOrigin` is set if this run repeats a failed child, whose idempotency keys it takes over.
   const keys = { own: idempotencyKeyOf(run, node), issuedAt: (run.keyOrigin ?? run).startedAt }
   return node.spec.compensates === undefined
     ? keys
@@ -96,7 +106,9 @@ export function childCauseOf(run: RunState, node: ChildrenNode, item: number): s
   const attempt = item < children.next ? node.jobNumber : 1
   if (spec.type !== 'map' || spec.compensates !== undefined || children.isOverridden)
     return digest('child', run.cause, node.cause, execution, attempt, item)
-  // After a restore, a query may list other items, or the same ones in another order.
+  // The list of a map may come from a query, which after a restore may return other items, or another order. So an item
+  // is identified by its value, which the child adds, and by how many equal items precede it. Only a list that is
+  // stored apart, and so cannot be read here, goes by the index.
   const list = inputValue(run, spec.inputs[0]!)
   const position = Array.isArray(list) ? occurrencesIn(list)[item] : `index ${item}`
   return digest('item', roundCauseOf(run), node.name, execution, attempt, position)

@@ -38,8 +38,9 @@ export type ChildOutcome =
   /** The child has completed, but its result is too large for a message. */
   | { readonly status: 'completed'; readonly error: StepError }
   /**
-   * `isUndone` says that each of the child's steps has definitely failed, or was compensated. `needsUndo` says that
-   * this is not so, and that the child has no compensations, so that undoing its work is up to the parent.
+   * The child has ended without a result.
+   * - `isUndone`: each of its steps has definitely failed, or was compensated.
+   * - `needsUndo`: it may have left effects behind and has no compensations, so the parent has to undo its work.
    */
   | {
       readonly status: 'failed' | 'cancelled' | 'terminated'
@@ -65,29 +66,33 @@ export interface StuckReport {
 export interface LateResultNotice {
   /** The run that has the task, as `workflow/id`. */
   readonly run: string
-  /** See `ActionNode.resultIds`. */
+  /** Identifies the result, so that the parent can ignore a repeated notice. */
   readonly resultId: string
   /** A compensation below the parent is responsible for the effect, so the parent must not undo it too. */
   readonly isHandled: boolean
 }
 
-/** The run from whose cause the idempotency keys of another run are derived. */
+/**
+ * The run whose idempotency keys another run takes over. Keys derive from a run's *cause*, a hash of what the run is
+ * for.
+ */
 export interface KeyOrigin {
   readonly cause: string
   readonly startedAt: number
 }
 
 /**
- * What a run gives its child as the tag: the number of the step. A chosen id can belong to several runs in turn, so such
- * a child is recognized by the id that it would otherwise have had.
+ * What a run gives its child as the tag: the number of the step that starts the child. If the workflow's code has
+ * chosen the child's id, several runs may have that id in turn. The tag then also has the id that would have been
+ * generated, which tells this child from the others.
  */
 export type ChildTag = number | { readonly node: number; readonly generatedId: string }
 
 export interface ChildOptions {
   readonly reuseId?: IdReuse
-  /** See `childCauseOf`. A child whose id was chosen, by its parent or a schedule, is its own cause. */
+  /** What the child derives its cause from. It is missing if the child's id was chosen, by its parent or a schedule. */
   readonly inheritedCause?: string | undefined
-  /** Without this, the child uses the newest code. */
+  /** The versions of the code that the child must be built with. Without this, it uses the newest code. */
   readonly pins?: VersionPins
   /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
   readonly keyOrigin?: KeyOrigin | undefined
@@ -96,7 +101,10 @@ export interface ChildOptions {
   readonly labels?: Labels
   /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
   readonly ancestorLimits?: readonly string[]
-  /** See `ValueOwner`. A child without it is the root of its own large values. */
+  /**
+   * The key prefix of the parent's large values, below which the child stores its own. Without it, the child has a
+   * prefix of its own.
+   */
   readonly parentScope?: ValueKey | undefined
 }
 
@@ -111,7 +119,7 @@ export interface ToChild {
   readonly tag?: ChildTag
 }
 
-/** What a parent sends to its child. */
+/** What a parent sends to its child. The numbers are the positions of the fields in the message's arguments. */
 export const childCommands = defineCommands({
   startChild: command<StartChild>({ input: 0, fairnessKey: 1, depth: 2, tag: 3, options: 4 }),
   cancel: command<ToChild>({ tag: 0 }),

@@ -16,13 +16,15 @@ export function hashOfBytes(bytes: Uint8Array): string {
 }
 
 export function hashOfValue(value: unknown): string {
-  // The encoder accepts undefined only inside another value.
+  // The encoder accepts undefined only inside another value, so wrap the value in an array, and drop the array's
+  // one-byte header.
   return hashOfBytes(encodeLargeValue([value], 'msgpack').subarray(1))
 }
 
 /** Hashes a value that a run holds. The result does not depend on whether the value is stored apart. */
 export function hashOfHeldValue(value: unknown): string {
   if (!isLargeValue(value)) return hashOfValue(value)
+  // A reference's key ends with the hash of the stored value. `item` is set if it refers to one item of a stored list.
   const { key, item = '' } = value.$largeValue
   return `${key.at(-1)}${item}`
 }

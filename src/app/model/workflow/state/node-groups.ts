@@ -1,7 +1,15 @@
 /**
  * The sets of nodes, and the sums over nodes, that a `NodeIndex` keeps up to date, so that a run need not scan its
- * nodes after each event. Each test depends only on the node itself, so a change to one node never affects the entry of
- * another. node.ts explains the fields.
+ * nodes after each event. A *node* is the state of one step of the run. Each test depends only on the node itself, so a
+ * change to one node never affects the entry of another.
+ *
+ * - A *wait* does no work, like a sleep or the wait for a signal. All other steps are *actions*.
+ * - A *compensation* is a step that undoes another step if the run fails or is cancelled.
+ * - A node is *settled* once it has ended.
+ * - In the run of a workflow function, `delivery` is 'ready' until the function has received the outcome of a settled
+ *   step, and then 'delivered'.
+ * - An *inline step* is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker. Its
+ *   `spec.type` is 'step'.
  */
 
 import {
@@ -43,6 +51,7 @@ export const ACTION_GROUPS = {
   withFailure: (node) => node.failure !== undefined,
   /** The steps whose whole failure has yet to be moved to a row of the journal. */
   withFailureToSpill: (node) => typeof node.wholeFailure === 'object',
+  /** The compensations that have not ended, or must be reopened because their step has succeeded late. */
   openCompensations: (node) =>
     node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
   compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
@@ -53,7 +62,9 @@ export const ACTION_GROUPS = {
     isOverdue(node) ||
     isRefused(node) ||
     childrenOf(node)?.stuck !== undefined,
+  /** The steps that may have a message to send: a command, or a child's start, cancellation or retry. */
   maySend,
+  /** The maps that have all their results, and complete once the last of those are stored outside the run. */
   awaitingLastPage: awaitsLastPage,
   /** The delivered steps that stay in the state only because something may still happen to them. */
   retained: (node) => node.delivery === 'delivered' && !node.isCompensated && isSettled(node),
@@ -61,9 +72,11 @@ export const ACTION_GROUPS = {
 
 export const WORKER_GROUPS = {
   runningInline: isRunningInline,
+  /** This group and the next two have the inline steps that have not been started yet. */
   queuedInline: (node) => isQueued(node) && node.kind === 'job' && node.spec.limits === undefined,
   queuedTransactions: (node) => isQueued(node) && node.kind === 'transaction' && node.spec.limits === undefined,
   queuedWithLimits: (node) => isQueued(node) && node.spec.limits !== undefined,
+  /** The transaction steps whose attempt has ended, and of which the run must find out whether they have committed. */
   awaitingResolution: awaitsResolution,
   /** The transaction steps whose rows must be written or deleted. See effects/intents.ts. */
   withStaleIntent: (node) => node.kind === 'transaction' && node.intent !== requiredIntentOf(node),
@@ -88,11 +101,11 @@ export const TOTALS = {
   activeTransactions: (node) =>
     node.kind === 'transaction' && (node.isInDoubt || node.status === 'retrying' || node.status === 'waiting'),
   delivered: (node) => node.delivery === 'delivered',
-  /** The steps that will give the function a turn even if no signal comes. */
+  /** The steps that will give the function an outcome even if no signal comes. */
   comingOutcomes: hasOutcomeComing,
   /** The results that the function has yet to receive, and that can be moved from the state to rows of their own. */
   spillableBytes: (node) => (node.delivery === 'ready' && !hasCompensation(node) ? node.bytes : 0),
-  /** Such results that have been moved already. */
+  /** The results that the function has yet to receive, and that have been moved to rows of their own. */
   spilledReadyBytes: (node) => (node.delivery === 'ready' ? (node.spilledBytes ?? 0) : 0),
 } satisfies Record<string, (node: NodeState) => number | boolean>
 
@@ -120,6 +133,10 @@ export function isUntouched({ status, startedAt, awaitsDecision }: ActionNode): 
   return status === 'pending' && startedAt === undefined && !awaitsDecision
 }
 
+/**
+ * Returns the state that a step's *intent row* should have. The transaction can commit only while that row is 'open'.
+ * It is 'closed' between the end of an attempt and the moment when the run knows whether the attempt has committed.
+ */
 export function requiredIntentOf(node: TransactionNode): TransactionNode['intent'] {
   if (!node.isInDoubt) return 'none'
   return node.status === 'running' ? 'open' : 'closed'
@@ -141,6 +158,7 @@ function maySend(node: ActionNode): boolean {
   return hasOrders(node.children) || (node.status === 'running' && (next < total || failed.length > 0))
 }
 
+/** Whether this is a `child` step whose run has been started, and needs nothing more from its parent. */
 function isIndependentChild(node: NodeState): boolean {
   if (node.kind !== 'children' || node.spec.type !== 'child' || node.status !== 'running') return false
   return node.children.open.length > 0 && node.cancelReason === undefined && !node.hasNoWorker && !isRefused(node)

@@ -1,9 +1,16 @@
 /**
- * Lets an event cost as much as the steps that it changes, however many others are open (decision 0119).
+ * An index over the *nodes* of a run, which are the states of its steps. With it, the cost of an event depends on the
+ * steps that the event changes, and not on how many others are open (decision 0119).
  *
- * The index keeps the groups and totals of node-groups.ts, the timers, and the *agenda*: the nodes that `advance` has to
- * look at, because they or their inputs have changed. It is derived from the nodes, and is never stored. A new one has all
- * nodes on its agenda, so a run behaves the same whether or not it has just been loaded.
+ * The index keeps the groups and totals of node-groups.ts, the timers, and the *agenda*: the nodes that `advance` has
+ * to look at, because they or their inputs have changed. An input that is the value of another node is an *edge*. A
+ * node is *settled* once it has ended.
+ *
+ * Whoever changes a node calls `touch`, which reaches `onChange` and only marks the node as stale. The next query
+ * subtracts the node's old `Entry` from the groups and totals, and adds a new one.
+ *
+ * The index is derived from the nodes, and is never stored. A new one has all nodes on its agenda, so a run behaves the
+ * same whether or not it has just been loaded.
  */
 
 import { processWide } from '../../../../common/base/process-wide.js'
@@ -42,7 +49,10 @@ interface Entry {
   readonly isSettled: boolean
 }
 
-/** A workflow's reducers may come from another copy of this package than its host. */
+/**
+ * Attaches an index to each run's `nodes`. It is process-wide, because a workflow's reducers may come from another copy
+ * of this package than its host.
+ */
 const indexes = processWide('nodeIndexes', createObjectTags<NodeIndex>())
 
 export function indexOf({ nodes }: RunState): NodeIndex {
@@ -55,7 +65,7 @@ export function indexOf({ nodes }: RunState): NodeIndex {
 }
 
 export class NodeIndex {
-  /** The numbers of the nodes with limits that have changed. The run's `PermitIndex` removes them. */
+  /** The numbers of the changed nodes that have limits. The run's `PermitIndex` reads and clears this set. */
   readonly changedWithLimits = new Set<number>()
   readonly #nodes: RunState['nodes']
   /** The entries by the names of their nodes. */
@@ -66,9 +76,11 @@ export class NodeIndex {
   readonly #groups = new Map<string, SortedSet<NodeState>>()
   readonly #totals = MEASURES.map(() => 0)
   readonly #timers = new SortedSet(byDueTime)
+  /** By task id: how many of the task's steps have not ended. */
   readonly #openTasks = new Map<string, number>()
-  /** By node number: the nodes that have it as an input, and how many of its own inputs have not ended. */
+  /** By node number: the nodes that have it as an input. */
   readonly #dependents: NodeState[][] = []
+  /** By node number: how many of its inputs have not ended. */
   readonly #missingInputs: number[] = []
   /** The numbers for `takeChanges`. Null until its first call. */
   #changes: Set<number> | null = null
@@ -82,10 +94,12 @@ export class NodeIndex {
   add(node: NodeState): void {
     this.#nodes[node.number] = node
     for (const input of node.spec.inputs) {
+      // No step waits for a restart input, which has a value only after an operator's restart.
       if (!isEdge(input) || this.#nodes[input.node]?.spec.type === 'restartInput') continue
       const dependents = this.#dependents[input.node] ?? []
       dependents.push(node)
       this.#dependents[input.node] = dependents
+      // Count every input as missing at first. `#refresh` subtracts those that have ended.
       this.#countMissing(node, 1)
     }
     watchNode(node, this)
@@ -112,6 +126,8 @@ export class NodeIndex {
   /** Yields the nodes that have changed, or whose inputs have, in the order of their numbers. The caller may change them. */
   *agenda(): Generator<NodeState> {
     for (let node = this.#nextOnAgenda(); node !== undefined; node = this.#nextOnAgenda()) {
+      // The caller deals with the node completely, so its changes make the entry stale, but must not keep the node on
+      // the agenda.
       yield node
       this.#stale.add(node)
       this.#agenda.delete(node)

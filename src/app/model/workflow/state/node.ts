@@ -8,6 +8,12 @@
  * | `command` | a command of an entity | the entity's reply |
  * | `children` | a child, a map | the outcomes of child runs |
  * | `wait` | a timer, signal, handler, condition, catch or restart input | an event of the run itself |
+ *
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
+ * it runs. In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. A
+ * *compensation* is a step that undoes another step if the run fails or is cancelled. A step is *stuck* if it has
+ * failed permanently and waits for an operator's repair. A map starts one child run for each *item* of a list, and a
+ * `child` step counts as a map with the single item 0.
  */
 
 import type { CancelReason, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../api/types.js'
@@ -55,14 +61,17 @@ interface FunctionStep {
   delivery?: 'ready' | 'delivered' | 'uncaught' | 'abandoned'
   /** Set if the step was cancelled before it had ended. It may still succeed. */
   cancelReason?: CancelReason
-  /** See `StoredOutcome.entry`. */
+  /** Set if a restart delivers the outcome again: the index of the journal entry from which it is read. */
   outcomeEntry?: number
   /** The size of the value, if that was *spilled*: moved from the state to a row of the journal. */
   spilledBytes?: number
 }
 
 interface BaseAction extends BaseNode {
-  /** See causes.ts. It is set before the first attempt, and stays even if an operator overrides an input. */
+  /**
+   * The hash from which the step's idempotency key derives (causes.ts). It is set before the first attempt, and stays
+   * even if an operator overrides an input.
+   */
   cause?: string
   /** Incremented whenever the node becomes 'running'. It tells the reports of this attempt from earlier ones. */
   jobNumber: number
@@ -97,8 +106,11 @@ export interface JobNode extends BaseAction {
   readonly kind: 'job'
   /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
   deferrals: number
-  /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
+  /**
+   * How often the current job was lost with a host. After repeated losses it is a *suspect*: it may be causing them.
+   */
   losses: number
+  /** How many of those losses happened while the job was running as its worker's only suspect. */
   crashes: number
   /** What a worker has reported about the job since it was last dispatched. */
   notice?: 'suspected' | 'interrupted'
@@ -112,7 +124,10 @@ export interface TransactionNode extends Omit<JobNode, 'kind'> {
   readonly kind: 'transaction'
   /** The step may have committed. Whatever its status, it has no outcome until the run knows. */
   isInDoubt: boolean
-  /** Whether the intent row of a step that is in doubt exists. With 'none', the step has no result row either. */
+  /**
+   * The state of the *intent row*, without which the transaction cannot commit. It exists while 'open'. With 'closed'
+   * it is deleted, but the row with the transaction's result may exist. With 'none', neither row exists.
+   */
   intent: 'open' | 'closed' | 'none'
 }
 
@@ -142,7 +157,10 @@ export interface SizedValue {
   readonly bytes: number
 }
 
-/** The call of a handler whose chunks are a step's output. `revision` is that of the commit that has admitted it. */
+/**
+ * The call of a handler whose chunks are a step's output. `serial` identifies the call on its host, and `revision` is
+ * that of the commit that has made it the writer.
+ */
 export interface OutputWriter {
   readonly host: string
   readonly serial: number
@@ -188,7 +206,7 @@ export interface Children {
   deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
   toStop: Child[]
-  /** It is missing rather than empty. */
+  /** The open children that are stuck. The field is missing if there are none. */
   stuck?: readonly StuckChild[]
   /** The open children that have yet to be told of an operator's retry. */
   toRetry?: Child[]
@@ -202,7 +220,10 @@ export interface Children {
   bytes: number
   /** Set once the results of a map are too large for the run: the size of those that are stored apart. */
   largeBytes?: number
-  /** The newest `ResultPage`. The results in it and in earlier pages are undefined in `results`. */
+  /**
+   * The key of the newest *page*: a group of results that is stored outside the run. The results in all pages are
+   * undefined in `results`.
+   */
   lastPage?: ValueKey
 }
 

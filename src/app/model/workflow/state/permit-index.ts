@@ -1,4 +1,8 @@
-/** Finds a run's permits without a scan. Like the `NodeIndex`, it is derived from the state, and never stored. */
+/**
+ * Finds a run's permits without a scan, by their serial number or by their holder. A *permit* is the permission to
+ * start, which a concurrency or rate limit grants. The index also tracks whose needs may have changed, so that
+ * effects/permits.ts looks only at those holders. It is derived from the run's state, and never stored.
+ */
 import { processWide } from '../../../../common/base/process-wide.js'
 import { indexOf } from './node-index.js'
 import type { Permit, RunState } from './run.js'
@@ -24,6 +28,7 @@ class PermitIndex {
   readonly #run: RunState
   readonly #bySerial = new Map<number, Permit>()
   readonly #byHolder = new Map<Holder, readonly Permit[]>()
+  /** The numbers of the changed nodes. The set is shared with the run's `NodeIndex`, which adds to it. */
   readonly #changed: Set<number>
 
   constructor(run: RunState) {

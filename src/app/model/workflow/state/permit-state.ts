@@ -1,6 +1,9 @@
 /**
  * Derives from a run's state which permits it needs. Work that has limits must get a *permit* from each of them before
  * it may start, and is a *waiter* until then. That work is either one attempt of a step, or the run as a whole.
+ *
+ * Each limit and key has an entity, its *limiter*, which grants the permits. A `Permit` is stored from its request on,
+ * and has a `grant` once it is granted. A `Holder` is the number of a step, or `WHOLE_RUN`.
  */
 
 import { encode } from '../../entity/values.js'
@@ -85,7 +88,7 @@ export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasSta
   if (!isActionNode(node)) return false
   // A waiter collects the permits for its next attempt.
   if (node.status === 'waiting') return jobNumber === node.jobNumber + 1
-  // A task without a worker would keep the permit from others for as long as it is stuck.
+  // A task that no worker has releases its permit. Otherwise it would keep others waiting for as long as it is stuck.
   return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
 }
 

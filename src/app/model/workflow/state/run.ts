@@ -10,6 +10,10 @@
  *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
+ *
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
+ * it runs. A *compensation* is a step that undoes another step if the run fails or is cancelled. In a graph, a step's
+ * input that is the value of another step is an *edge*.
  */
 
 import { assert } from '../../../../common/base/assert.js'
@@ -44,8 +48,10 @@ export interface Permit {
   /** The attempt that the permit is for. Both are missing if it is for the run as a whole. */
   readonly node?: number
   readonly jobNumber?: number
+  /** The request's place in the limiter's queue, if it had to wait. */
   position?: Position
   grant?: Grant
+  /** The work was allowed to begin, so the limiter must count it toward its rate even if no start is reported. */
   mayHaveStarted?: boolean
   /** The work is known to have begun. This is tracked only if the limit has a rate. */
   hasStarted?: true
@@ -58,7 +64,10 @@ export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed
 export type Ending = SizedValue &
   ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
 
-/** Identifies one call of a function's job on a worker. `sequence` is that of its last recorded report. */
+/**
+ * Identifies one call of a function's job on a worker. `serial` tells the calls on that host apart, and `sequence` is
+ * the number of the last report that the run has recorded.
+ */
 export interface FunctionJobId {
   readonly host: string
   readonly serial: number
@@ -106,12 +115,18 @@ export interface FunctionState {
   wakeups: number
   /** The job that may append to the journal and run inline steps, from its first report until its end. */
   job?: FunctionJobId
-  /** See reducers/advance-function.ts. */
+  /**
+   * While 'active', the function runs normally. In 'cleanup' its outcome is decided, but it still takes turns until the
+   * deadline, for example to run its `finally` blocks. Once 'closed', it takes no more turns.
+   */
   phase: { readonly name: 'active' | 'closed' } | { readonly name: 'cleanup'; readonly deadline: number }
   /** Set once the function has returned or thrown. */
   ending?: Ending
   returnedAt?: number
-  /** Why the run will stop once the function has unwound. It takes precedence over `ending`. */
+  /**
+   * Why the run will stop once the function has *unwound*, that is, run its `catch` and `finally` blocks. It takes
+   * precedence over `ending`.
+   */
   unwinding?: Stop
   /** How many steps of this round were refused, because they were asked for after a cancellation. */
   refusals: number
@@ -139,19 +154,26 @@ export interface RunState {
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
-  /** See causes.ts. It must not be shown, because `ctx.uuid` derives from it. */
+  /**
+   * The hash from which the run's idempotency keys derive (causes.ts). It must not be shown, because `ctx.uuid` derives
+   * from it too.
+   */
   readonly cause: string
-  /** If the id can be used again, the generation of the shard's `erasedRuns` in which the run has started. */
+  /**
+   * If the id can be used again: the generation of the shard's counts of erased ids (use-counts.ts) at the run's start.
+   */
   readonly generation?: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
   /** The nodes by number. `indexOf` finds those in a given condition, and must be told of new ones. */
   nodes: Record<number, NodeState>
+  /** Where the run's result comes from: a plain value, or the value of a node. */
   readonly result: NodeInput
   status: RunStatus
   updatedAt: number
   /** The number of restarts. */
   restarts: number
+  /** With 'fail', an uncaught failure of a step fails the run. Otherwise the run is stuck. */
   readonly onFailure?: 'fail'
   /** When the run times out. */
   deadline?: number
@@ -161,7 +183,9 @@ export interface RunState {
   readonly traceparent?: string
   /** For a run that can have children: the newest tasks and workflows that were hosted when its root started. */
   readonly versions?: Versions
-  /** See `ChildOptions.keyOrigin`. */
+  /**
+   * Set if this run repeats a failed child whose effects were not undone. It takes over that child's idempotency keys.
+   */
   readonly keyOrigin?: KeyOrigin
   /** Set if the run is that of a workflow function. */
   readonly function?: FunctionState
@@ -170,17 +194,18 @@ export interface RunState {
    * id.
    */
   hasOutput?: true | 'inherited'
-  /** See `ValueOwner`. */
+  /** For a child: the key prefix of its parent's large values, below which it stores its own. */
   readonly parentScope?: ValueKey
+  /** Set once the run has begun to end its steps and to compensate them, after a failure or a cancellation. */
   stop?: Stop
   readonly priority?: Priority
   readonly labels?: Labels
-  /** See `SchedulingOptions.owner`. */
+  /** The caller, such as a signed-in user, for whom the run was started. HTTP access rules check it. */
   readonly owner?: string
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
   readonly limits?: readonly LimitSpec[]
   isWaiting?: true
-  /** See `ChildOptions.ancestorLimits`. */
+  /** The ids of the limits that the run's ancestors hold. Waiting for one of them would be a deadlock. */
   readonly ancestorLimits?: readonly string[]
   permits?: Permit[]
   /** The serial of the last permit that was requested. */

@@ -1,4 +1,10 @@
-/** Keeps the values in a run's state within its size limit. */
+/**
+ * Keeps the values in a run's state within its size limit.
+ *
+ * A *node* is the state of one step of the run. A *compensation* is a step that undoes another step if the run fails or
+ * is cancelled. A workflow function's run can *spill* a result: move it from the state to a row, where it does not
+ * count.
+ */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { appLimits } from '../../entity/limits.js'
@@ -8,6 +14,7 @@ import { indexOf } from './node-index.js'
 import { type RunState, VALUES_BYTES_MAX } from './run.js'
 import { hasCompensation, heldBytesOf } from './status.js'
 
+/** Turns off the encoder's own size check, so that `sizeOf` can report the run's limit instead. */
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
 /**
@@ -27,14 +34,16 @@ export function sizeOf(what: string, value: unknown): number {
  * The value replaces all that the node holds.
  */
 export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
-  // A function's run can move a result to a row, unless it is still being collected or a compensation needs it.
+  // Two kinds of result cannot be spilled: a map collects its results in the state, and a compensation reads its step's
+  // result from there.
   const canSpill = run.function !== undefined && node.spec.type !== 'map' && !hasCompensation(node)
   return canSpill ? null : roomError(run, node, bytes)
 }
 
 /** Like `sizeLimitError`, for a value that must stay in the run's state. */
 export function roomError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
-  // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
+  // A compensation always has room, so that a full run can still be undone. The excess is bounded: the run does not
+  // keep the results of compensations, and only one of them has a checkpoint at a time.
   if (node.spec.compensates !== undefined) return null
   const availableBytes = availableBytesOf(run) + heldBytesOf(node)
   return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null

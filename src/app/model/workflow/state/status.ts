@@ -1,4 +1,10 @@
-/** Sets and interprets the status of a step of any kind. */
+/**
+ * Sets and interprets the status of a step of any kind.
+ *
+ * A *node* is the state of one step of the run. A *wait*, such as a sleep, does no work, and ends as 'triggered' where
+ * other steps are 'completed'. A *compensation* is a step that undoes another step if the run fails or is cancelled. A
+ * step is *stuck* if it has failed permanently and waits for an operator's repair.
+ */
 
 import { processWide } from '../../../../common/base/process-wide.js'
 import { createObjectTags } from '../../entity/isolation/object-tags.js'
@@ -16,6 +22,7 @@ export function touch(node: NodeState): void {
   listeners.get(node)?.onChange(node)
 }
 
+/** Sets the status and, if one is given, the value. It also clears the fields that described the earlier status. */
 export function setStatus(
   node: NodeState,
   status: NodeState['status'],
@@ -26,7 +33,8 @@ export function setStatus(
   node.status = status
   node.updatedAt = at
   node.dueAt = null
-  // No step can use the result of a compensation, so only the history has it. A run that is full can thus be undone.
+  // No step can use the result of a compensation, so only the history has it. Compensations thus need no room in the
+  // state, and even a run at its size limit can be undone.
   if (node.spec.compensates === undefined) {
     node.value = value
     node.bytes = bytes
@@ -116,7 +124,10 @@ export function isRefused(node: NodeState): boolean {
   return node.status === 'running' && childrenOf(node)?.refusal !== undefined
 }
 
-/** Whether a node is started again by a repair that does not name it. */
+/**
+ * Whether a `retry` without a step's name starts this node again. A node whose retry might repeat an effect is left
+ * out.
+ */
 export function isSafeToRetry(node: ActionNode): boolean {
   return hasFailed(node) && !node.isResultLost && !node.awaitsDecision && retryWarningOf(node) === undefined
 }

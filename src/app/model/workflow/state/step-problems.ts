@@ -1,4 +1,9 @@
-/** Explains to an operator why a step has failed or cannot go on. */
+/**
+ * Explains to an operator why a step has failed or cannot go on.
+ *
+ * "Retry by name" in these messages means a `retry` that names the step. One without a name covers only the failed
+ * steps that are safe to repeat.
+ */
 import { hostLabel } from '../../entity/host-name.js'
 import { taskLabel } from '../api/task-label.js'
 import type { ActionNode, ChildrenNode } from './node.js'
@@ -24,6 +29,7 @@ function overdueMessage({ name }: ActionNode, host: string): string {
 }
 
 export function noWorkerMessage({ spec }: ActionNode): string {
+  // Only the task that runs a version of a workflow function has a label that differs from its id.
   if (taskLabel(spec.target) !== spec.target)
     return `no host has the ${taskLabel(spec.target)}; the run continues once a host lists this version of it`
   if (spec.type !== 'task')

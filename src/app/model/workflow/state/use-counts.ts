@@ -1,8 +1,12 @@
 /**
- * Tells the uses of a name apart, in bounded space and without storing the name (decision 0146).
+ * Tells the uses of a name apart, in bounded space and without storing the name (decision 0146). For example, a run
+ * that is started under the id of an erased run must not get that run's idempotency keys, so the keys include the id's
+ * ordinal.
  *
- * Once a use is counted, the name never has the same ordinal again. Other names keep theirs, unless their hashes collide
- * or the list overflows. That starts the next generation, in which every name has a new ordinal.
+ * `UseCounts` lists a short hash for each recent use. A name's *ordinal* is the list's generation and the number of
+ * times that the name's hash is in the list. Once a use is counted, the name never has the same ordinal again. Other
+ * names keep theirs, unless their hashes collide or the list overflows. An overflow empties the list and starts the
+ * next generation, in which every name has a new ordinal.
  */
 import { hash, type UseCounts } from '../../entity/rows.js'
 

@@ -1,6 +1,10 @@
 /**
  * The transitions that all *actions* share. An action is a step that does work, and so can fail and be compensated: a
  * task, an inline step, a command, a child or a map.
+ *
+ * A *node* is the state of one step of the run. A step is *stuck* if it has failed permanently and waits for an
+ * operator's repair. A failure is *definite* if the attempt is known to have had no effect. A transaction step is *in
+ * doubt* while the run does not know whether it has committed.
  */
 
 import { graphStepCauseOf } from '../state/causes.js'
@@ -21,6 +25,7 @@ import { loseJob } from './function-steps.js'
 import { retryableItems } from './stuck.js'
 import { completeTransaction } from './transaction.js'
 
+/** A step remembers the ids of this many results. See `rememberResult`. */
 const RESULT_IDS_MAX = 3
 
 export interface NodeEvent {
@@ -31,7 +36,7 @@ export interface NodeEvent {
 export interface AttemptInfo {
   readonly host?: string
   readonly durationMs?: number
-  /** See `ActionNode.resultIds`. */
+  /** Identifies the call of the handler that has produced the result. */
   readonly resultId?: string
 }
 
@@ -59,7 +64,8 @@ export const actionEvents = {
     node.dueAt = e.dueAt
     if (runsOnWorker(node)) {
       if (e.isDeferral) node.deferrals++
-      // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
+      // A task that has killed its host is retried as a *suspect*, of which a worker starts one at a time. Otherwise
+      // its next kills would be blamed on whichever suspect runs beside it.
       node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     }
     if (e.isResultLost) node.isResultLost = true
@@ -74,17 +80,20 @@ export const actionEvents = {
     recordError(run, node, e)
     node.isResultLost = true
   },
-  /** `isDefinite` says that no worker ever had the attempt. */
+  /** No host can take the step's job or message. `isDefinite` says that no worker ever had the attempt. */
   noWorker(node: ActionNode, e: NodeEvent & { error: string; isDefinite?: true }, run: RunState): void {
     if (e.isDefinite) setMayHaveStarted(run, e.node, false)
     if (isFunctionRun(run) && e.node === FUNCTION_NODE) loseJob(run, e.at)
     node.hasNoWorker = true
     if (runsOnWorker(node)) delete node.overdueOn
   },
-  /** A message that had found no host has arrived, or a child has started after a refusal. */
+  /**
+   * A message that had found no host has arrived, or a child has started after a *refusal*: a start that failed because
+   * the host lacked the required versions of the code.
+   */
   delivered(node: ActionNode, _: NodeEvent): void {
     node.hasNoWorker = false
-    // Another item of a map may just have been refused.
+    // A set `dueAt` means that another item of the map has just been refused, and that refusal must stay.
     if (node.kind === 'children' && node.dueAt === null) delete node.children.refusal
   },
   /** With `inChildren`, the step keeps running, and its stuck children are retried. */
@@ -96,6 +105,7 @@ export const actionEvents = {
 
 /** Starts a step whose inputs are ready, or lets it wait for its permits if it has limits. */
 export function startAction(run: RunState, node: ActionNode, at: number): void {
+  // The cause is the hash from which the idempotency key derives. A function's steps bring theirs from its worker.
   if (run.function === undefined) node.cause ??= graphStepCauseOf(run, node)
   if (node.spec.limits === undefined) beginAttempt(run, node, at)
   else setStatus(node, 'waiting', at)
@@ -111,6 +121,7 @@ export function beginAttempt(run: RunState, node: ActionNode, at: number): void 
   node.startedAt ??= at
   node.jobNumber++
   if (node.kind === 'transaction') node.isInDoubt = true
+  // An inline step (`ctx.step`) is run by the function's own job, which must be told that there is new work.
   if (node.spec.type === 'step') asFunctionRun(run).function.wakeups++
 }
 
@@ -131,7 +142,10 @@ export function stopNode(run: RunState, node: NodeState, at: number): void {
   setStatus(node, node.status === 'stuck' ? 'failed' : 'cancelled', at)
 }
 
-/** Whether the work of a running node may have begun. Only a job that the run has accepted starts inline steps. */
+/**
+ * Whether the work of a running node may have begun outside the run. An inline step can have begun only if the run has
+ * accepted a job of its function, and a command only if its message was sent.
+ */
 function hasLeftRun(run: RunState, node: NodeState): boolean {
   if (node.spec.type === 'step') return run.function?.job !== undefined
   return node.kind !== 'command' || node.isSent
@@ -142,7 +156,10 @@ export function rememberResult(node: ActionNode, { resultId }: AttemptInfo): voi
   if (resultId !== undefined) node.resultIds = [...(node.resultIds ?? []), resultId].slice(-RESULT_IDS_MAX)
 }
 
-/** The children count as running from now on, so that a caller can wait for the result right after the retry. */
+/**
+ * Queues retry messages for a step's stuck children. They count as running from now on, so that a caller can wait for
+ * the result right after the retry.
+ */
 function retryChildren(run: RunState, node: ChildrenNode): void {
   const children = node.children
   const items = new Set(retryableItems(run, node))

@@ -1,4 +1,10 @@
-/** The events of the steps that start child runs. */
+/**
+ * The events of the steps that start child runs.
+ *
+ * A map starts one child run for each *item* of a list, and a `child` step counts as a map with the single item 0. A
+ * child is *open* from its start until its outcome arrives, and *stuck* while it waits for a repair. Each function
+ * changes the step's state, and reducers/reducers.ts then advances the run.
+ */
 
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, StuckReport } from '../state/child-protocol.js'
@@ -26,10 +32,13 @@ export interface ChildEvent extends NodeEvent {
 }
 
 export interface ChildFailure extends AttemptFailure {
+  /** This run has cancelled the child. */
   readonly isExpected?: true
+  /** The child may have left effects behind, and has no compensations of its own to undo them. */
   readonly needsUndo?: true
+  /** Lets a retry of the item take over the failed child's idempotency keys. */
   readonly keyOrigin?: KeyOrigin
-  /** See `ChildOutcome.repeatedSteps`. */
+  /** Names the child's steps whose effects a new child would repeat. */
   readonly repeatedSteps?: string
 }
 
@@ -42,7 +51,7 @@ export const childEvents = {
     storeResult(node, e.item, e, e.at)
     if (e.spilledBytes !== undefined) node.spilledBytes = e.spilledBytes
   },
-  /** `isExpected` is set if this run has cancelled the child. The step reports its first other failure. */
+  /** The step's error is that of the first child that has failed without being cancelled by this run. */
   childFailed(node: ChildrenNode, e: ChildEvent & ChildFailure, run: RunState): void {
     const children = node.children
     const child = closeChild(children, e.item)
@@ -71,9 +80,11 @@ export const childEvents = {
   childStuck(node: ChildrenNode, e: ChildEvent & { report: StuckReport }, run: RunState): void {
     storeReport(run, node, e.item, e.report)
   },
+  /** A child is no longer stuck. */
   childResumed(node: ChildrenNode, { item }: ChildEvent, run: RunState): void {
     storeReport(run, node, item, null)
   },
+  /** Some results of a map were stored outside the run, in a *page* with this key, to make room. */
   resultsOffloaded(
     node: ChildrenNode,
     e: NodeEvent & { page: ValueKey; items: readonly number[]; bytes: number },

@@ -2,6 +2,14 @@
  * The bookkeeping of the steps that start child runs. A map starts one child for each *item* of a list, and a `child`
  * step is treated as a map with the single item 0. A list can be long, so the operations that run for each child do not
  * visit all items.
+ *
+ * Items are started in order. `next` is the first that was never started, and each earlier one is in `open`, in
+ * `failed`, or completed. A retry starts the failed ones again.
+ *
+ * A *compensating map* undoes another map, with one child for each item that the other has completed. The *uncertain*
+ * items, which have failed but may have had an effect, are *deferred* until all others are undone.
+ *
+ * Results that are too large for the run's state are moved to *pages*, which are stored outside the run.
  */
 
 import { encode } from '../../entity/values.js'
@@ -43,6 +51,10 @@ export function childIdPrefixOf({ cause }: RunState): string {
   return CHILD_ID_PREFIX + digest('children', cause).slice(0, ID_LENGTHS.parent)
 }
 
+/**
+ * Derives a child's id from *causes*, the hashes that identify the run and the step, so that a repeated start gets the
+ * same id.
+ */
 export function generatedChildId(run: RunState, node: number, [item, attempt]: Child): string {
   const step = digest('id', run.cause, actionAt(run, node).cause, attempt).slice(0, ID_LENGTHS.step)
   return `${childIdPrefixOf(run)}${step}.${item}`
@@ -53,6 +65,7 @@ export function childId(run: RunState, node: number, child: Child): string {
   return run.nodes[node]?.spec.childId ?? generatedChildId(run, node, child)
 }
 
+/** Returns what a child sends back with each message, so that the run can find its step. */
 export function childTag(run: RunState, { number, spec }: ChildrenNode, child: Child): ChildTag {
   return spec.childId === undefined ? number : { node: number, generatedId: generatedChildId(run, number, child) }
 }
@@ -86,6 +99,7 @@ export function reopenItems(run: RunState, node: ChildrenNode, items: readonly n
 /** Returns the item that a running node may start now, or null. */
 export function nextItem(run: RunState, node: ChildrenNode): number | null {
   const { open, failed, next, total } = node.children
+  // `dueAt` is set while the step backs off, because a child could not start with the required versions of the code.
   if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
   if (open.length >= (node.spec.concurrency ?? 1)) return null
   // The items that are being retried go first.
@@ -99,6 +113,7 @@ export function childInput(run: RunState, node: ChildrenNode, item: number): unk
   return inputValues(run, node)[0]
 }
 
+/** Records that the child for an item from `nextItem` has been started. */
 export function openChild(run: RunState, node: ChildrenNode, item: number): void {
   const children = node.children
   children.open.push([item, node.jobNumber])
@@ -234,7 +249,8 @@ function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): 
 }
 
 export function countCompleted({ children, dueAt }: ChildrenNode, item: number): void {
-  // A child's outcome can overtake the reply to its start.
+  // A completed child shows that starts are no longer refused, even if its outcome has overtaken the reply to its
+  // start. But if `dueAt` is set, another item has been refused since.
   if (dueAt === null) delete children.refusal
   children.lastCompleted = closeChild(children, item)
   children.completed++

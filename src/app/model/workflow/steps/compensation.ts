@@ -1,4 +1,11 @@
-/** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
+/**
+ * Decides what a stopped run knows about the effects of its steps, and which compensations they need.
+ *
+ * A *compensation* is a step that undoes another step if the run fails or is cancelled. A step `isUncertain` if one of
+ * its attempts has ended without a result, and may have had an effect nevertheless. A *late result* is the success of a
+ * handler whose result the run could not use, for example after a timeout. A map starts one child run for each *item*
+ * of a list, and a `child` step counts as a map with the single item 0.
+ */
 
 import { isEqualValue } from '../../entity/equality.js'
 import type { StepOutcome } from '../api/types.js'
@@ -33,8 +40,9 @@ export function compensationsOf(run: RunState): ActionNode[] {
 }
 
 /**
- * Decides whether a compensation runs, is skipped, or waits for an operator. A task always runs, because it is told the
- * outcome of its step and decides for itself. Other compensations cannot, so the run decides for them.
+ * Decides whether a compensation runs, is skipped, or waits for an operator. A compensation that is a task runs
+ * whenever its step has started, because it is told the step's outcome and decides for itself. A command, child or map
+ * is not told, so the run decides for it.
  */
 export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait' {
   const { spec, jobNumber, awaitsDecision } = node
@@ -44,7 +52,7 @@ export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait'
   if (spec.type === 'task') return 'run'
   // An operator has retried the compensation.
   if (awaitsDecision || jobNumber > 0) return 'run'
-  // The unfinished children have run their own compensations, so undoing them here would undo them twice.
+  // No child has completed, and the failed ones have undone their own work, so compensating here would undo it twice.
   const isUndoneByChildren = children?.completed === 0 && !children.uncertain?.length
   if (spec.type === 'map') return isUndoneByChildren ? 'skip' : 'run'
   const { status } = outcomeOf(step)
@@ -88,6 +96,7 @@ function isDecided({ status, startedAt }: ActionNode): boolean {
 export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionNode | undefined {
   const before = nodeAt(run, source).value
   const takesValue = ({ spec }: ActionNode) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
+  // `Object` lets this index a value that is no list, even null.
   const changesItem = (item: number) => !isEqualValue(Object(before)[item], Object(value)[item])
   return compensationsOf(run).find((node) => {
     const step = undoneBy(run, node)
@@ -101,6 +110,7 @@ export function compensationChangedBy(run: RunState, source: number, value: unkn
 
 /** Whether each step of a finished run has had no effect, or has been compensated. */
 export function isUndone(run: RunState): boolean {
+  // `firstEffect` names a step that may have had an effect, and has since left the state of a function's run.
   return run.status !== 'terminated' && run.function?.firstEffect === undefined && stepsNotUndone(run).length === 0
 }
 

@@ -1,4 +1,9 @@
-/** Stores why steps have failed, within the room that a run has for that. */
+/**
+ * Stores why steps have failed, within the room that a run has for that.
+ *
+ * A step's `error` is a short message. Its `failure` also has the error's name, code, stack and fields. A
+ * *compensation* is a step that undoes another step if the run fails or is cancelled.
+ */
 
 import { encode } from '../../entity/values.js'
 import type { StepError, TaskFailure } from '../api/types.js'
@@ -19,7 +24,7 @@ export interface AttemptFailure {
   readonly failure?: TaskFailure
   /** The watchdog killed the host because of this attempt. */
   readonly killedHost?: true
-  /** See `JobNode.deferrals`. */
+  /** The handler threw `RetryAfter`, so the attempt does not count toward `maxAttempts`. */
   readonly isDeferral?: true
   /** The handler has succeeded, but its result cannot be stored. */
   readonly isResultLost?: true
@@ -27,6 +32,7 @@ export interface AttemptFailure {
   readonly isDefinite?: boolean
 }
 
+/** Stores a step's message, cut to its share of the room, and as much of its failure as fits or is needed. */
 export function recordError(run: RunState, node: ActionNode, { error, failure, isDefinite }: AttemptFailure): void {
   const index = indexOf(run)
   const steps = index.total('nodes')
@@ -37,7 +43,8 @@ export function recordError(run: RunState, node: ActionNode, { error, failure, i
   if (failure !== undefined && hasRoomFor(run, failure)) node.failure = failure
   // The steps after a catch may branch on the name or the code.
   else if (failure !== undefined && isCaught(run, node)) node.failure = shrinkFailure(failure, steps)
-  // A function must receive the whole error, however many other steps have failed.
+  // A workflow function must receive the whole error, however many other steps have failed. So a final failure that was
+  // truncated is also kept in `wholeFailure`, which the commit then moves to a row.
   const isForFunction = run.function !== undefined && isFunctionStep(node) && node.status !== 'retrying'
   if (failure !== undefined && node.failure?.isTruncated && isForFunction) node.wholeFailure = failure
   touch(node)
@@ -52,7 +59,10 @@ function hasRoomFor(run: RunState, failure: TaskFailure): boolean {
   return bytes <= FAILURES_BYTES_MAX
 }
 
-/** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
+/**
+ * Makes a compensation stuck until an operator decides, because the run does not know whether its step took effect. A
+ * guess could refund what was never charged, or keep what was.
+ */
 export function awaitDecision(
   run: RunState,
   node: ActionNode,
@@ -73,7 +83,8 @@ export function stepErrorOf({ name, error, failure, wholeFailure }: ActionNode):
 
 /** Whether the failure of a step goes to the workflow's own code, instead of making the run stuck or failing it. */
 export function isCaught(run: RunState, node: NodeState): boolean {
-  // The function decides once it has received the failure.
+  // A workflow function receives the failure of every step, and may then catch it. Nothing catches a failure of the
+  // function itself.
   if (run.function !== undefined) return node.number !== FUNCTION_NODE
   return indexOf(run)
     .dependentsOf(node)

@@ -3,6 +3,14 @@
  *
  * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
  * step is open until a turn has delivered its outcome, or has closed it.
+ *
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The function
+ * itself is a task of its run, with its *own node*, and each execution of it on a worker is a *job*. An *inline step*
+ * is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker.
+ *
+ * The `delivery` of a step that has ended is 'ready' until a turn receives the outcome, and then 'delivered'. It is
+ * 'uncaught' if the function did not catch the step's failure, and 'abandoned' if the function will never receive the
+ * outcome. That happens in the phase 'closed', in which the function takes no more turns.
  */
 
 import type { CancelReason } from '../api/types.js'
@@ -33,7 +41,10 @@ export function functionSteps(run: RunState): NodeState[] {
   return nodesOf(run).filter(isFunctionStep)
 }
 
-/** Whether the function needs a job. This is derived, so an outcome that races with a suspension cannot be lost. */
+/**
+ * Whether the function needs a job. This is derived from the state, so an outcome that arrives just as the last job
+ * ends still causes a new one.
+ */
 export function hasWork(run: FunctionRun): boolean {
   return needsFirstTurn(run.function) || run.function.ready.length > 0 || indexOf(run).size('runningInline') > 0
 }
@@ -68,7 +79,8 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
 
 /** Makes a failure final, so that the function receives it instead of waiting for a repair. */
 function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
-  // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
+  // The step has succeeded, and only its result could not be stored. That must not land in a `catch`, so the step waits
+  // for a repair instead.
   if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
   if (node.status === 'stuck') setStatus(node, 'failed', at)
   if (node.status === 'skipped') failSkipped(run, node, at)
@@ -110,7 +122,10 @@ function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
     warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
 }
 
-/** The run is about to complete, so nothing else would show that a part of its work has not been done. */
+/**
+ * Warns of a failed step that a function which has returned will never hear of. The run is about to complete, so
+ * nothing else would show that a part of its work has not been done.
+ */
 function warnIfFailed(run: FunctionRun, node: NodeState): void {
   const { ending, unwinding } = run.function
   if (ending === undefined || unwinding !== undefined || node.cancelReason !== undefined) return
@@ -141,7 +156,7 @@ export function loseJob(run: FunctionRun, at: number): void {
     node.isUncertain = true
     delete node.overdueOn
     touch(node)
-    // The lost attempt may have used up its start, so the next one needs new permits.
+    // The lost attempt may have counted toward the rates of its limits, so the next one needs new permits.
     if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
   }
 }

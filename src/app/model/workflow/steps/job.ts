@@ -1,4 +1,9 @@
-/** The transitions of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events. */
+/**
+ * The transitions of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events.
+ *
+ * A *job* is one attempt of such a step. A job that was lost with its host repeatedly is a *suspect*: it may be causing
+ * the crashes. A step `isUncertain` if an attempt may have had an effect without leaving a result.
+ */
 
 import { FUNCTION_NODE, type SizedValue, type WorkerNode } from '../state/node.js'
 import { setMayHaveStarted } from '../state/permit-state.js'
@@ -15,6 +20,7 @@ export const jobEvents = {
     node.overdueOn = host
     node.isUncertain = true
   },
+  /** The handler has stored a checkpoint, from which its next attempt can go on. */
   progressed(node: WorkerNode, { value, bytes, reportedAt }: JobEvent & SizedValue & { reportedAt: number }): void {
     node.progress = { value, bytes, at: reportedAt }
   },
@@ -28,15 +34,18 @@ export const jobEvents = {
   skipped(node: WorkerNode, { at }: JobEvent & { error?: string }): void {
     setStatus(node, 'skipped', at)
   },
+  /** The job is dispatched again, although a copy may have started. `wasLost` says that its worker was lost. */
   reassigned(node: WorkerNode, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }, run: RunState): void {
     if (isFunctionRun(run) && node.number === FUNCTION_NODE) loseJob(run, at)
+    // A worker that had announced its shutdown was not killed by this job.
     if (wasLost && node.notice !== 'interrupted') node.losses++
     if (wasLost && node.notice === 'suspected') node.crashes++
     delete node.notice
     delete node.overdueOn
     node.isUncertain = true
     node.hasNoWorker = false
-    // The earlier copy may have used up its start, or the task has released its permits for lack of a worker.
+    // A step with limits needs new permits. The earlier copy may have counted toward their rates, or the step may have
+    // released them while it had no worker.
     if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
   },
   /** A worker is about to start the job as its only suspect. */

@@ -3,6 +3,12 @@
  *
  * A child reports its whole condition whenever that changes, so only the last report matters. A parent passes the cause
  * on in its own report, and so every ancestor names the descendant that needs the repair.
+ *
+ * A run is *stuck* if one of its steps cannot go on without help: it has failed permanently, its handler is *overdue*
+ * (still running long after its attempt has failed), no host has its code, or one of its children is stuck. A report
+ * names the `repair` that would help, the `cause` (the run and step with the problem), and the `phase` of the reporting
+ * run: 'working', 'stopping' its steps, or 'undoing' them with compensations. An *item* is the index of a child within
+ * its step.
  */
 
 import type { StuckCause } from '../api/types.js'
@@ -50,7 +56,10 @@ export function forwardSteps(run: RunState): NodeState[] {
   return nodesOf(run).filter(isForwardStep)
 }
 
-/** Returns the stuck children of a step, except those that the step's cancellation has yet to reach. */
+/**
+ * Returns the stuck children of a step. If the step is being cancelled, a child that was stuck while 'working' does not
+ * count: the cancellation has yet to reach it, and may free it.
+ */
 export function stuckChildren(run: RunState, node: NodeState): readonly ChildReport[] {
   const stuck = node.status === 'running' ? reportsOf(node) : []
   return isStopping(run, node) ? stuck.filter(({ phase }) => phase !== 'working') : stuck

@@ -1,4 +1,8 @@
-/** The transitions of the steps that only wait. reducers/inbox.ts decides when those of a function end. */
+/**
+ * The transitions of the *waits*: the steps that do no work, such as a sleep or the wait for a signal. A wait that has
+ * got what it waited for is 'triggered'. This file serves both graphs and workflow functions, but for a function,
+ * reducers/inbox.ts decides when a wait ends.
+ */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from '../state/node.js'
@@ -12,7 +16,10 @@ export const waitEvents = {
     setStatus(node, 'pending', e.at, e)
     node.dueAt = e.dueAt ?? null
   },
-  /** A graph's restart input was set, so everything downstream of it starts again. */
+  /**
+   * An operator has set a graph's *restart input*, a value that makes one task run again. Everything downstream of the
+   * input starts again, under a new `execution` number.
+   */
   restartedFromInput(input: WaitNode, e: NodeEvent & SizedValue, run: RunState): void {
     setStatus(input, 'triggered', e.at, e)
     input.restarts = (input.restarts ?? 0) + 1
@@ -34,7 +41,7 @@ export function advanceWait(node: WaitNode, at: number): void {
   else if (node.spec.ms !== undefined) node.dueAt = dueTimeOf(node.spec, at)
 }
 
-/** Ends a wait whose time has run out. */
+/** Ends a wait whose time has run out. A sleep has then succeeded, while a wait for a signal is skipped. */
 export function expireWait(node: WaitNode, at: number): void {
   setStatus(node, node.spec.type === 'timer' ? 'triggered' : 'skipped', at)
 }
