@@ -1,3 +1,11 @@
+/**
+ * The public types of an app: its options, the `App` that `createApp` returns, and the handles to its entities.
+ *
+ * An *entity* is a durable object with a type and an id, which handles one *command* at a time. A command emits events,
+ * and *reducers* apply them to the entity's state. A *view* is a read-only function of that state. A message to another
+ * entity waits in its sender's *outbox*. An entity is *suspended* if its code did not return, until it is resumed. In
+ * the type parameters, `S` is the state, `E` the reducers, `C` the commands and `V` the views.
+ */
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'
 import type { Indexed, IndexRow, IndexValues } from './entity/indexes/types.js'
@@ -73,7 +81,7 @@ export interface MemoryOptions {
    */
   readonly maxEntities?: number | undefined
   /**
-   * The maximum total size of their states, in encoded bytes.
+   * The maximum total size of the states of the entities in memory, in encoded bytes.
    *
    * @defaultValue 256 MiB
    */
@@ -193,9 +201,11 @@ export interface HandleOptions {
    * command, one runs and all receive its outcome. A call whose arguments differ from those of the one that ran fails
    * with `INVALID_ARGUMENT`.
    *
-   * Any string works, and is remembered for a day plus the entity's `retention`. A key from {@link App.idempotencyKey}
-   * saves a read and two rows per call. It has the reserved form `text@digits`, where the digits are the time of the
-   * first attempt, and a retry after the `retention` fails with `OUTCOME_UNKNOWN`.
+   * Any string works, and is remembered for a day plus the entity's `retention`.
+   *
+   * A key from {@link App.idempotencyKey} is cheaper: it saves a read and two rows per call. Such a key has the
+   * reserved form `text@digits`, where the digits are the time of the first attempt. A retry with it after the
+   * `retention` fails with `OUTCOME_UNKNOWN`.
    */
   readonly idempotencyKey?: string | undefined
 }

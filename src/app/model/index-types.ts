@@ -1,3 +1,6 @@
+/**
+ * The public types for reading and maintaining an *index*, which finds the entities of a type by fields of their state.
+ */
 import type { RowPage, RowQuery } from '../../client/tables/types.js'
 import type { Duration } from '../../common/base/duration.js'
 
@@ -9,7 +12,7 @@ export interface IndexStatus {
   readonly id: number
   /** The fields by which the index is sorted. */
   readonly on: readonly string[]
-  /** The further fields of its rows. */
+  /** The fields that the index's rows have besides those in `on`. */
   readonly include: readonly string[]
   /** Only a `ready` index can be read. A `blocked` build waits for the entities in `blockedBy`. */
   readonly state: 'building' | 'blocked' | 'ready'
@@ -21,7 +24,7 @@ export interface IndexStatus {
   readonly shards: number
   /** The number of shards whose entities are all indexed. */
   readonly readyShards: number
-  /** The number of entities that the other shards have indexed so far. */
+  /** The number of entities indexed so far in the shards that are not ready yet. */
   readonly entities: number
   /** The entities that cannot be indexed, at most one for each shard and 100 in all. */
   readonly blockedBy: readonly { readonly id: string; readonly error: string }[]

@@ -1,3 +1,7 @@
+/**
+ * Defines `consumer`, and validates its options. A *consumer* is a handler that receives the commits of all entities of
+ * one type, its *source*. The source's shards are divided among *partitions*, which run in parallel.
+ */
 import {
   expectArgument,
   expectNoExtraArguments,

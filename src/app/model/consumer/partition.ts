@@ -3,6 +3,11 @@
  *
  * Each partition is a built-in entity, alone in its own shard, whose state is its offset. The new offset and the
  * handler's rows and messages are therefore written in one fenced commit, which makes them exactly-once.
+ *
+ * A *consumer* passes the commits of all entities of one type, its *source*, to a handler. A commit that the handler
+ * keeps failing on is *dead-lettered*: copied to a row and retried later, while the later commits of its entity queue
+ * behind it. A commit is *missed* if it was deleted before the consumer read it. A *version* is the store's timestamp
+ * of a write, and a *revision* is the number of a commit in its entity's log.
  */
 import { expectArgument } from '../../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
@@ -30,13 +35,20 @@ export interface ShardPosition {
   /** All commits up to and including this version are consumed. */
   readonly after: number
   /**
-   * Progress among the commits with versions in (`after`, `upTo`]: those up to and including this one, in
-   * `compareCommits` order, are consumed too. `changesUpTo` is the shard record's count at `upTo`, if it is known.
+   * Set if a scan is partly consumed. A scan reads the commits with versions above `after` and up to `upTo`. It returns
+   * them in the order of `compareCommits`, not by version, so its progress is the `id` and `revision` of the last
+   * consumed commit. `changesUpTo` is what `changes` will be at the end of the scan, if that is known.
    */
   readonly partial?: CommitId & { readonly upTo: number; readonly changesUpTo?: number }
-  /** The number of consumed changes; see `isChange`. The lag is the shard record's count minus this one. */
+  /**
+   * The number of consumed *changes*: the commits that the source shard counts for its consumers, such as those with
+   * events. The lag is the shard's count minus this one.
+   */
   readonly changes: number
-  /** While a consumer reads its initial states: the entities with higher ids than this one are still to come. */
+  /**
+   * Set while a consumer with `from: 'state'` reads the states that it starts from. The entities with higher ids are
+   * still to come.
+   */
   readonly initialAfterId?: string
 }
 
@@ -53,13 +65,17 @@ export interface ConsumerOffset {
 export interface PartitionState {
   /** Null until the partition has committed its starting offset. */
   offset: ConsumerOffset | null
-  /** The source entities that have dead-lettered commits, each of which is stored in a `DeadLetterRow`. */
+  /**
+   * The source entities that have dead-lettered commits, each of which is stored in a `DeadLetterRow`. `commits` counts
+   * them, and an operator has asked to drop those up to the revision `skipUpTo`.
+   */
   deadLetters: { readonly id: string; commits: number; skipUpTo: number }[]
   /** The number of missed commits that no operator has acknowledged. */
   missed: number
   /**
-   * Calls of the handler that never returned, with the hosts that made them and the time of the last. `id` is the source
-   * entity of a single commit, or null for a larger batch. `size` is its number of commits. See `CrashGuard`.
+   * Calls of the handler that never returned, and so may have crashed their hosts. `CrashGuard` uses them to find the
+   * commit that is to blame. `id` is the source entity of a single commit, or null for a larger batch. `hosts` have
+   * made the call, the last one `at` that time, and `size` is its number of commits.
    */
   unfinished: {
     readonly id: string | null
@@ -94,17 +110,20 @@ const events = {
   missedAcknowledged(state: PartitionState) {
     state.missed = 0
   },
+  /** This many dead-lettered commits of an entity have been handled or dropped. */
   released(state: PartitionState, { id, commits }: { id: string; commits: number }) {
     state.deadLetters.find((each) => each.id === id)!.commits -= commits
     state.deadLetters = state.deadLetters.filter((each) => each.commits > 0)
     state.unfinished = state.unfinished.filter((each) => each.id !== id)
   },
+  /** Records a call of the handler before it is made, so that the record remains if the call kills the host. */
   callStarted(state: PartitionState, call: PartitionState['unfinished'][number]) {
     state.unfinished = [...state.unfinished.filter(({ id }) => id !== call.id), call]
   },
   callsCleared(state: PartitionState, ids: (string | null)[]) {
     state.unfinished = state.unfinished.filter(({ id }) => !ids.includes(id))
   },
+  /** An operator has asked to drop an entity's dead-lettered commits up to this revision. */
   skipped(state: PartitionState, { id, revision }: CommitId) {
     const deadLetters = state.deadLetters.find((each) => each.id === id)!
     deadLetters.skipUpTo = Math.max(deadLetters.skipUpTo, revision)
@@ -141,7 +160,10 @@ export function partitionDefinition(name: string, partitions: number): EntityDef
   return builtInEntity('consumer', name, { shards: partitions, retention: '10m', initialState, events }, { commands })
 }
 
-/** Returns the entity id of a partition: the first candidate that hashes to the shard with the partition's number. */
+/**
+ * Returns the entity id of a partition. An entity's shard is a hash of its id, and partition N must be in shard N, so
+ * this tries `N.0`, `N.1` and so on until one hashes there.
+ */
 export function partitionId(partition: number, partitions: number): string {
   for (let salt = 0; ; salt++)
     if (shardNumber(`${partition}.${salt}`, partitions) === partition) return `${partition}.${salt}`
@@ -163,7 +185,10 @@ export function isConsumed({ after, partial }: ShardPosition, commit: CommitId, 
   return version <= after || (partial !== undefined && version <= partial.upTo && compareCommits(commit, partial) <= 0)
 }
 
-/** Returns the commit that is stored under a key, or null for any other row. */
+/**
+ * Returns the commit that is stored under a key, or null for any other row. The key of a commit is
+ * `[shard, id, -revision]`.
+ */
 export function commitAt([, id, negatedRevision, ...rest]: RowKey): CommitId | null {
   return typeof id === 'string' && typeof negatedRevision === 'number' && rest.length === 0
     ? { id, revision: -negatedRevision }

@@ -1,3 +1,7 @@
+/**
+ * Defines `limit`, and converts the `limit` option of tasks and workflows to the form that runs store. limiter.ts
+ * enforces limits.
+ */
 import {
   expectNoExtraArguments,
   expectOptions,

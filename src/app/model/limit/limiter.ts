@@ -1,4 +1,14 @@
-/** The built-in entity type that enforces limits. See protocol.ts for its messages. */
+/**
+ * The *limiter*: the built-in entity that enforces one key of one limit, like a semaphore with a rate.
+ *
+ * A run sends `acquire` to get a *permit*, the permission to start one piece of work. If the limit has room, the
+ * request becomes a *holder*. Otherwise it is a *waiter* in the queue, and gets the message `permitGranted` later. The
+ * run sends `start` when the work has begun, which counts toward the rate, and `release` when it no longer wants the
+ * permit.
+ *
+ * Only the *front* of the queue is in the state. The other waiters *overflow* into a row each. A command cannot read
+ * rows, so the host's `LimiterDriver` scans them, and calls `refill` when the front runs low.
+ */
 import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { isEqualValue } from '../entity/equality.js'
@@ -71,7 +81,10 @@ export function limiterDefinition(
   }
 }
 
-/** Every step of a limiter goes through this. It applies the host's settings first, and grants what it can afterwards. */
+/**
+ * Every command, timer and reply of a limiter goes through this. It first applies the settings in the host's code.
+ * After `action`, it grants what it can, and sets the timer or deletes the idle limiter.
+ */
 export function withEffects<T>(
   ctx: LimiterContext,
   definition: Pick<LimiterDefinition, 'hostedLimits'>,
@@ -103,7 +116,10 @@ export function needsRefill({ queue }: LimiterState, { inlineWaitersMax }: AppLi
   return queue.overflowFrom !== null && queue.front.length <= inlineWaitersMax / 2
 }
 
-/** The newest code wins, so that a backlog from before a deploy does not bring the old numbers back. */
+/**
+ * Takes the settings from a request, for a limit that this host's code lacks. The newest declaration wins, so that a
+ * backlog from before a deploy does not bring the old numbers back.
+ */
 function adoptSettings(ctx: LimiterContext, { settings, declaredAt }: PermitRequest): void {
   if (declaredAt > ctx.state.declaredAt) ctx.emit('configured', { settings, declaredAt })
 }
@@ -111,6 +127,7 @@ function adoptSettings(ctx: LimiterContext, { settings, declaredAt }: PermitRequ
 function acquire(ctx: LimiterContext, name: string, request: PermitRequest, limits: AppLimits): AcquireReply {
   const { state, nowMs } = ctx
   const { queue } = state
+  // A request is repeated if its outcome is unknown, so it may already be a holder or a waiter.
   if (state.holders.has(name)) return { grant: grantOf(state) }
   const earlier = queue.front.find((waiter) => waiter.name === name)
   if (earlier !== undefined) return { position: earlier.position }
@@ -132,6 +149,7 @@ function start(ctx: LimiterContext, name: string): void {
   if (ctx.state.holders.get(name)?.hasStarted === false) ctx.emit('started', { at: ctx.nowMs, name })
 }
 
+/** Removes a permit, wherever it is: among the holders, in the front of the queue, or in the row at `position`. */
 export function release(ctx: LimiterContext, name: string, { mayHaveStarted, position }: Release): void {
   const { holders, queue } = ctx.state
   if (mayHaveStarted) start(ctx, name)
@@ -151,7 +169,7 @@ function grantToWaiters(ctx: LimiterContext): void {
   while (free > 0 && front.length > 0 && hasRoomForHolder(state)) {
     const { name } = front[0]!
     ctx.emit('dequeued')
-    // A request that was repeated can be in the queue twice.
+    // A repeated request can be in the queue twice, because `acquire` cannot see the waiters in rows.
     if (state.holders.has(name)) continue
     ctx.emit('granted', { at: nowMs, name })
     sendGrant(ctx, name)
@@ -169,6 +187,10 @@ function sendGrant(ctx: LimiterContext, name: string): void {
   HandlerContext.senderOf(ctx).send({ type: workflow, to: id, ...call })
 }
 
+/**
+ * Handles a run's answer to `permitGranted`. Repeats the grant if its outcome is unknown, and frees a permit that the
+ * run has not accepted.
+ */
 function onGrantSettled(ctx: LimiterContext, { type, to, args }: PendingMessage, outcome: Outcome): void {
   const name = permitNameOf(`${type}/${to}`, holderCommands.permitGranted.parse(args).tag)
   const isAccepted = 'reply' in outcome && outcome.reply === true
@@ -191,8 +213,9 @@ function nextDueMs({ state, nowMs }: LimiterContext, limits: AppLimits): number 
 }
 
 /**
- * Moves waiters from their rows to the front of the queue. `read` is the result of a scan, and `changes` are the rows that
- * the limiter has written since before that scan.
+ * Moves waiters from their rows to the front of the queue. `read` is the result of a scan. The limiter has gone on
+ * working during that scan, so `changes`, the rows that it has written or deleted since before the scan, are applied on
+ * top.
  */
 export function refill(ctx: LimiterContext, read: OverflowPage, changes: readonly RowWrite[], limits: AppLimits): void {
   const { key } = HandlerContext.senderOf(ctx)
@@ -201,6 +224,7 @@ export function refill(ctx: LimiterContext, read: OverflowPage, changes: readonl
     if (value === null) rows.delete(dedupKey)
     else rows.set(dedupKey, decode<Waiter>(value))
   }
+  // Leave out the new waiters beyond the end of the scan, because unread rows may precede them.
   const known = [...rows.values()]
     .filter(({ position }) => read.next === null || comparePositions(position, read.next) < 0)
     .sort((a, b) => comparePositions(a.position, b.position))

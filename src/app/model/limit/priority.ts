@@ -1,3 +1,4 @@
+/** The priorities by which waiting work is served, from 1 (first) to 5 (last). */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Priority } from './types.js'
 

@@ -8,6 +8,9 @@
  *
  * Every message is repeated if its outcome is unknown. That is harmless, because a run never reuses the name of a
  * permit, and answers the grant of one that it has released with `false`, which frees it.
+ *
+ * A *permit* is the permission to start one piece of work. A request that has one is a *holder*, and one in the queue
+ * is a *waiter*.
  */
 import { hash } from '../entity/rows.js'
 import { command, defineCommands } from '../entity/typed-commands.js'
@@ -39,13 +42,19 @@ export interface PermitRequest {
   readonly declaredAt: number
 }
 
-/** Tells the holder of a permit which of its events the limiter needs to hear of. */
+/**
+ * Tells the holder of a permit what to report. With `hasRate`, the limiter must hear when the work starts. With
+ * `hasConcurrency`, the permit must be kept until the work ends.
+ */
 export interface Grant {
   readonly hasConcurrency: boolean
   readonly hasRate: boolean
 }
 
-/** A waiter's place in the queue. Positions are served in ascending order. See queue.ts. */
+/**
+ * A waiter's place in the queue. Positions are served in ascending order: by priority, then round-robin among *flows*
+ * (groups of fairness keys), then by arrival. queue.ts assigns them.
+ */
 export type Position = readonly [priority: number, round: number, arrival: number, flow: number]
 
 export type AcquireReply = { readonly grant: Grant } | { readonly position: Position }
@@ -75,6 +84,7 @@ export function limiterIdOf({ name, key }: LimitSpec, fairnessKey: string): stri
   if (key === undefined) return name
   const id = `${name}/${key === true ? fairnessKey : key}`
   if (id.length <= ID_LENGTH_MAX) return id
+  // Two different hashes make a collision less likely than one would.
   const suffix = `~${hash(id).toString(36)}${hash(`~${id}`).toString(36)}`
   return id.slice(0, ID_LENGTH_MAX - suffix.length).toWellFormed() + suffix
 }

@@ -30,7 +30,10 @@ export interface WaitQueue {
   arrivals: number
   /** The round that was served last, by priority. */
   readonly rounds: Map<number, number>
-  /** The flows that have waiters. A repeated release can make `size` too low, which affects only fairness. */
+  /**
+   * The flows that have waiters. If a run withdraws a waiter in the overflow twice, `size` becomes too low, which
+   * affects only fairness.
+   */
   readonly flows: Map<number, { size: number; lastRound: number }>
 }
 
@@ -57,6 +60,7 @@ export function estimateLength({ front, overflowFrom, flows }: WaitQueue): numbe
   )
 }
 
+/** Orders positions by priority, then by round, then by arrival. */
 export function comparePositions(a: Position, b: Position): number {
   return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
 }

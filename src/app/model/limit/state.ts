@@ -1,9 +1,19 @@
-/** The state of a limiter, and its events. */
+/**
+ * The state and the events of a *limiter*, the built-in entity that enforces one key of one limit. limiter.ts decides
+ * which events to emit.
+ *
+ * A *permit* is the permission to start one piece of work. A *holder* has one, and a *waiter* is queued for one. The
+ * concurrency bounds the number of holders. The rate bounds the *starts* of work in a sliding window, its *period*.
+ * Only the *front* of the queue is in this state, and the other waiters are in rows.
+ */
 import { encode } from '../entity/values.js'
 import { HOLDERS_MAX, type LimitSettings } from './protocol.js'
 import { dequeue, emptyQueue, enqueue, leaveFlow, type OverflowPage, type Waiter, type WaitQueue } from './queue.js'
 
-/** This bound is reached before `HOLDERS_MAX` only if run ids have hundreds of characters outside ASCII. */
+/**
+ * The limit on the size of the holders' names, which keeps the state within one row. It is reached before `HOLDERS_MAX`
+ * only if run ids have hundreds of characters outside ASCII.
+ */
 const HOLDER_BYTES_MAX = 400 * 1024
 /** Starts are counted in this many intervals per period, so that the state's size does not depend on the rate. */
 const INTERVALS_PER_PERIOD = 1_000
@@ -16,7 +26,10 @@ export interface LimiterState {
   readonly holders: Map<string, { readonly since: number; hasStarted: boolean }>
   /** The encoded size of the holders' names. */
   holderBytes: number
-  /** The recent starts, oldest first. Each time is rounded up, and is later than the actual start. */
+  /**
+   * The recent starts by interval, oldest first. Each time is rounded up, so a start counts slightly longer than it
+   * must, and the rate is never exceeded.
+   */
   starts: [atMs: number, count: number][]
   readonly queue: WaitQueue
 }

@@ -1,3 +1,4 @@
+/** The public types of limits, which bound the concurrency or the rate of tasks and runs across all hosts. */
 import type { Duration } from '../../../common/base/duration.js'
 
 /** The options of {@link limit}. At least one of `concurrency` and `rate` is required. */

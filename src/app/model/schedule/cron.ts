@@ -24,9 +24,11 @@ export function expectTiming({ cron, timeZone }: Timing): void {
 }
 
 function problemOf(cron: string): string | null {
-  // `croner` also accepts a date or a year, with which a valid release would become invalid over time.
+  // Accept a nickname such as `@daily`, or five or six fields. `croner` also accepts a date or a year, but such a
+  // pattern stops occurring, so a release that is valid today would become invalid.
   if (!/^(@\w+|([^\s:]+\s+){4,5}[^\s:]+)$/.test(cron.trim())) return 'it must have five or six fields'
   try {
+    // A pattern without a year recurs for ever if it occurs at all, so any fixed starting date will do.
     return nextTimeOf({ cron, timeZone: 'UTC' })(Date.UTC(2000, 0)) === null ? 'it never occurs' : null
   } catch (error) {
     return (error as Error).message

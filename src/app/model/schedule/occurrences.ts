@@ -1,4 +1,11 @@
-/** Applies the catch-up and overlap policies. Every due occurrence is skipped, or queued and started from the queue. */
+/**
+ * Decides what happens to the *occurrences* of a schedule, the times at which its cron pattern is due. Each is either
+ * skipped, or queued and then started from the queue. The scheduler entity calls these functions.
+ *
+ * Two options of the schedule decide. `catchUp` says which occurrences still run after an outage: 'all', only the
+ * 'latest', or 'none' that is late. `overlap` says what happens while an earlier run is open: 'skip' the occurrence,
+ * 'queue' one, or 'allow' it to start.
+ */
 import { HandlerContext } from '../entity/context.js'
 import { CHILD_ID_PREFIX } from '../workflow/graphs/graph.js'
 import { childCommands } from '../workflow/state/child-protocol.js'
@@ -6,8 +13,12 @@ import { nextTimeOf } from './cron.js'
 import { QUEUED_MAX, RUNNING_MAX, requireSchedule, type SchedulerContext } from './state.js'
 import type { Occurrence, ScheduledRun } from './types.js'
 
+/** With `catchUp: 'none'`, an occurrence that is later than this is skipped. */
 const LATE_AFTER_MS = 60_000
-/** A long outage is counted in several commits, so that it does not block the host. */
+/**
+ * One commit looks at this many occurrences, and the next follows after this delay, so that a long outage does not
+ * block the host.
+ */
 const BATCH = { size: 3 * QUEUED_MAX, delayMs: 10 }
 const MISSED = 'no host was running in time'
 
@@ -20,6 +31,8 @@ export function onDue(ctx: SchedulerContext, name: string): void {
   for (; nextAt !== null && nextAt <= ctx.nowMs; nextAt = nextAfter(nextAt)) {
     due.push(nextAt)
     if (due.length < BATCH.size) continue
+    // The batch is full. At most the last `QUEUED_MAX` occurrences can ever run, so count all earlier ones as skipped,
+    // and let the next commit start again from the first of those last ones.
     skip(ctx, name, due.length - QUEUED_MAX, MISSED)
     return plan(ctx, name, due.at(-QUEUED_MAX)!)
   }
@@ -32,6 +45,7 @@ export function planFromNow(ctx: SchedulerContext, name: string): void {
   plan(ctx, name, nextTimeOf(requireSchedule(ctx.state, name))(ctx.nowMs))
 }
 
+/** Records that `count` occurrences were skipped. It does nothing if `count` is zero or negative. */
 export function skip(ctx: SchedulerContext, name: string, count: number, reason: string): void {
   if (count > 0) ctx.emit('skipped', { name, count, reason, timestamp: ctx.nowMs })
 }
@@ -53,6 +67,7 @@ export function startQueued(ctx: SchedulerContext, name: string): void {
   }
 }
 
+/** Starts a run as a child of the scheduler. `isTriggered` says that an operator has asked for an extra run. */
 export function startRun(
   ctx: SchedulerContext,
   occurrence: Occurrence,
@@ -66,6 +81,8 @@ export function startRun(
     labels,
     input = occurrence,
   } = requireSchedule(ctx.state, occurrence.schedule)
+  // The id contains the time, so each occurrence has its own. Its prefix is reserved, so no caller can take the id
+  // first.
   const time = new Date(occurrence.scheduledAt).toISOString().replace('.000', '')
   const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
   const options = { ...(priority && { priority }), ...(labels && { labels }) }
@@ -75,6 +92,10 @@ export function startRun(
   return run
 }
 
+/**
+ * Queues or skips the due occurrences. The latest is *current* unless it counts as missed, and only it is subject to
+ * `overlap` here.
+ */
 function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): void {
   const { catchUp, overlap, queued } = requireSchedule(ctx.state, name)
   const latest = due.at(-1)!
@@ -91,6 +112,9 @@ function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): v
   if (times.length > 0) ctx.emit('queued', { name, times })
 }
 
+/**
+ * Stores the time of the next occurrence and sets the timer. That time is in the past while an outage is being counted.
+ */
 function plan(ctx: SchedulerContext, name: string, nextAt: number | null): void {
   ctx.emit('planned', { name, nextAt })
   if (nextAt !== null) ctx.setTimer(`due:${name}`, nextAt > ctx.nowMs ? nextAt - ctx.nowMs : BATCH.delayMs)

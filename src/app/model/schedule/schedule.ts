@@ -1,3 +1,7 @@
+/**
+ * Defines `schedule`, validates its options, and finds the schedules among a host's definitions. An *occurrence* is one
+ * of the times of a cron pattern. scheduler.ts starts the runs.
+ */
 import {
   expectArgument,
   expectNoExtraArguments,
@@ -79,7 +83,8 @@ export function schedule(
     ...(labels && { labels: { ...labels } }),
     ...(input !== undefined && { input: cloneValue(input) }),
   }
-  // The brand is not enumerable, so that a copy is plain data.
+  // The brand marks the object as a schedule, for `schedulesIn`. It is not enumerable, so that a copy is plain data and
+  // can be stored.
   return Object.defineProperty(definition, SCHEDULE_BRAND, { value: COPY_VERSION })
 }
 

@@ -1,4 +1,12 @@
-/** The built-in entity that holds all schedules of an app, and is the parent of their runs (decision 0066). */
+/**
+ * The built-in entity that holds all schedules of an app, and is the parent of their runs (decision 0066).
+ *
+ * Each schedule has a timer `due:<name>` for its next *occurrence*, whose handler starts a run. The run reports its end
+ * with `childEnded`, as any child does.
+ *
+ * Hosts register their schedules when they start. A host of a deployed app has the *generation* of its deploy, a number
+ * that rises with each deploy. A *self-managed* host, which the user runs, has generation 0.
+ */
 import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/outcome.js'
@@ -43,7 +51,10 @@ export const schedulerCommands = {
   childSucceededLate: parentCommands.childSucceededLate,
 }
 
-/** Whether a host's schedules are stored: once for each deploy, and until the first deploy for every self-managed host. */
+/**
+ * Whether to store the schedules of a host with this generation. Of a deploy, only the first host counts. Self-managed
+ * hosts count every time, until the app is first deployed.
+ */
 export function acceptsGeneration(state: { readonly generation: number }, generation: number): boolean {
   return generation > state.generation || state.generation === 0
 }
@@ -94,7 +105,10 @@ const handlers: CommandHandlers<typeof schedulerCommands, SchedulerContext> = {
     endRun(ctx, ctx.caller!, outcome.status, outcome.status === 'completed' ? undefined : outcome.error.message)
   },
 
-  /** A schedule has nothing to undo, and the run itself shows its late result. */
+  /**
+   * A task of the run has succeeded too late for its result to be used. The run itself shows that, and a schedule has
+   * nothing to undo.
+   */
   childSucceededLate() {},
 }
 
@@ -118,9 +132,14 @@ export const scheduler: EntityDefinition = {
   },
 }
 
+/**
+ * Handles the reply to the start of a run. Repeats the start if its outcome is unknown, and counts a rejected one as a
+ * failed run.
+ */
 function onSettled(ctx: SchedulerContext, { type, to, name, args }: PendingMessage, outcome: Outcome): void {
   if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') {
-    // A run that has not reported its end cannot have been deleted, so this cannot start it twice.
+    // A run is kept until its parent has heard of its end. So if it was started, it still exists, and ignores the
+    // repeated start.
     if (findOpenRun(ctx, `${type}/${to}`)) HandlerContext.senderOf(ctx).send({ type, to, name, args })
     return
   }

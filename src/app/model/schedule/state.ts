@@ -1,4 +1,9 @@
-/** The state and events of an app's scheduler. The limits keep that state within one row. */
+/**
+ * The state and events of an app's scheduler. The limits keep that state within one row.
+ *
+ * The *scheduler* is the built-in entity that holds all schedules of the app. An *occurrence* is a time at which a
+ * schedule is due, and is either skipped, or queued and then started.
+ */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Context } from '../entity/types.js'
@@ -6,12 +11,16 @@ import type { Schedule, ScheduledRun, ScheduleStatus } from './types.js'
 
 const SCHEDULES_MAX = 100
 export const INPUT_BYTES_MAX = 2_048
+/** A schedule queues at most this many occurrences, and drops the oldest. */
 export const QUEUED_MAX = 100
 export const RUNNING_MAX = { schedule: 100, app: 1_000 }
 export const ERROR_LENGTH_MAX = 300
 
 export interface SchedulerState {
-  /** The highest generation whose schedules were stored, or 0 if the app was never deployed. */
+  /**
+   * The *generation*, or rising number, of the last deploy whose schedules were stored. It is 0 if the app was never
+   * deployed.
+   */
   generation: number
   readonly schedules: Map<string, ScheduleStatus>
 }
@@ -41,6 +50,10 @@ export const reducers = {
   deployed(state: SchedulerState, generation: number) {
     state.generation = generation
   },
+  /**
+   * Adds or replaces a definition, and keeps the schedule's progress. The optional fields of the old definition are
+   * removed, because the new one may lack them.
+   */
   defined({ schedules }: SchedulerState, definition: Schedule) {
     const {
       input: _input,
@@ -52,6 +65,7 @@ export const reducers = {
   },
   deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),
   paused: updating(() => ({ isPaused: true, nextAt: null, queued: [] })),
+  /** The next occurrence has been chosen. This also resumes a paused schedule. */
   planned: updating<{ nextAt: number | null }>((_, { nextAt }) => ({ isPaused: false, nextAt })),
   queued: updating<{ times: number[] }>(({ queued }, { times }) => ({
     queued: [...queued, ...times].slice(-QUEUED_MAX),
@@ -60,6 +74,9 @@ export const reducers = {
     skipped: skipped + count,
     lastSkip: { timestamp, reason },
   })),
+  /**
+   * A run was started for the oldest queued occurrence, or, if `isTriggered`, for an operator and outside the queue.
+   */
   started: updating<{ run: ScheduledRun; isTriggered: boolean }>(
     ({ started, running, queued }, { run, isTriggered }) => ({
       started: started + 1,

@@ -1,4 +1,8 @@
-/** The public types of the builder `w`, with which the function of a graph declares its steps. */
+/**
+ * The public types of the builder `w`, with which the function of a graph declares its steps.
+ *
+ * A *compensation* is a step that undoes another step if the run fails or is cancelled.
+ */
 
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
@@ -70,16 +74,23 @@ export interface CompensationBuilder<T, Item = unknown> {
     >,
     ...inputs: Inputs
   ): void
-  /** Calls an entity command. If the step completes, the command ran exactly once. Otherwise see `compensate`. */
+  /**
+   * Undoes the step with a command of an entity, which is applied exactly once. The command is called if the step has
+   * completed, and is skipped if the step has had no effect. If that is unknown, the option `onUnknown` decides.
+   */
   call<C>(
     entity: Entity<unknown, unknown, C>,
     id: string | Ref<string>,
   ): { readonly [Name in keyof C]: (...inputs: TaskInputs<Arguments<C[Name]>>) => void }
-  /** Starts a child run, under the same condition as `call`. */
+  /**
+   * Undoes the step with a child run. The child is started if the step has completed, and is skipped if the step has
+   * had no effect. If that is unknown, the option `onUnknown` decides.
+   */
   child<Input>(workflow: Workflow<Input>, input: NoInfer<Input | Ref<Input>>): void
   /**
    * Undoes a map: starts a child run for each item that has completed. Its input is the item, not the item's result.
-   * Give `workflow` the option `onFailure: 'fail'`, so that a failure makes this run stuck and `run.retry` repeats it.
+   * Give `workflow` the option `onFailure: 'fail'`. A child that fails then makes this run stuck, and `run.retry`
+   * starts that child again.
    */
   each(workflow: Workflow<Item>): void
 }
@@ -132,8 +143,10 @@ export interface StepBuilder<Signals = AnySignals> {
     options: MapOptions & { readonly collect: false },
   ): MapRef<Input, void>
   /**
-   * Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept. With a timeout,
-   * a signal without data has the value `true`, and so has one with `null`, unless the signal has a schema.
+   * Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept.
+   *
+   * If the wait has a timeout, a signal without data gets the value `true`, so that a task can tell it from the
+   * timeout, which `w.optional` passes as undefined. `null` counts as no data, unless the signal has a schema.
    */
   readonly waitForSignal: string extends keyof Signals
     ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>
@@ -145,8 +158,9 @@ export interface StepBuilder<Signals = AnySignals> {
 /** Builds the graph of a run, which can have up to 1,000 steps. */
 export interface GraphBuilder<Signals = AnySignals> extends StepBuilder<Signals> {
   /**
-   * Adds a restart input, to be passed to exactly one task. It is undefined until `run.restart` sets it, which restarts
-   * that task and everything downstream.
+   * Adds a *restart input*, with which an operator can run one task again with a new value, for example a corrected
+   * address. Pass it to exactly one task, which at first gets undefined. `run.restart(name, { value })` sets it, and
+   * runs that task and all steps that depend on it again.
    */
   restartInput<T>(name: string): Ref<T | undefined>
   /**

@@ -1,4 +1,11 @@
-/** The public types of a workflow function: its options, and the `ctx` through which it asks for steps. */
+/**
+ * The public types of a workflow function: its options, and the `ctx` through which it asks for steps.
+ *
+ * A *step* is a piece of work or a wait whose outcome is stored. After a crash or a long wait, the function is
+ * *replayed*: called again, with the stored outcomes. An *inline step* is the body of a `ctx.step` or
+ * `ctx.transaction`. A *round* lasts until the function returns or calls `continueAsNew`. A *restore* is that of the
+ * cluster from a backup, after which a run repeats the steps that were lost.
+ */
 
 import type { Transaction } from '../../../../client/transactions/types.js'
 import type { Duration } from '../../../../common/base/duration.js'
@@ -126,8 +133,9 @@ interface WaitForDeclaredSignal<Signals> {
 }
 
 /**
- * The first argument of a workflow function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
- * arguments cannot be caught: they make the run stuck, so that a fixed deploy can continue it.
+ * The first argument of a workflow function. A step's name that is used again becomes `name#2`, `name#3` and so on. An
+ * invalid argument to one of these methods cannot be caught: it makes the run stuck, so that a fixed deploy can
+ * continue it.
  */
 export interface WorkflowContext<
   Input = unknown,
@@ -238,9 +246,12 @@ export interface WorkflowContext<
   /** Waits for a duration or until a Date, and takes no slot on any host meanwhile. A time in the past is due at once. */
   sleep(name: string, duration: Duration | Date): Promise<void>
   /**
-   * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. With a timeout, a signal
-   * without data returns `true`, and so does `null` unless the signal has a schema. Only one wait per name and
-   * `question` can be open. One that loses `Promise.race` stays open and takes the next signal, so use `ctx.race`.
+   * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. So that the two cannot
+   * be confused, a wait with a timeout returns `true` for a signal without data. `null` counts as no data, unless the
+   * signal has a schema.
+   *
+   * Only one wait per name and `question` can be open. A wait that loses `Promise.race` stays open and takes the next
+   * signal, so use `ctx.race`.
    */
   readonly waitForSignal: string extends keyof Signals ? WaitForAnySignal : WaitForDeclaredSignal<Signals>
   /**

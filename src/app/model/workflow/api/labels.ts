@@ -11,7 +11,10 @@ import type { Labels } from './types.js'
 const LABELS_MAX = { count: 8, bytes: 1_024 }
 const NAME = /^[a-z][\w./-]{0,62}$/i
 
-/** An undefined value is refused, because a filter that dropped it would select the runs of every tenant. */
+/**
+ * Validates the labels of a run or of a filter. A label whose value is undefined is refused, and not dropped: the
+ * filter `{ tenant: undefined }` would otherwise select the runs of every tenant.
+ */
 export function expectLabels(labels: unknown): asserts labels is Labels | undefined {
   if (labels === undefined) return
   // A promise or a map has no entries, and would match every run.

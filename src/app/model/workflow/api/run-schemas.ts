@@ -6,7 +6,7 @@ import { isRecord } from '../../entity/equality.js'
 import { RejectedError } from '../../entity/outcome.js'
 import type { AnyUpdates, GraphOptions, UpdateSchemas } from './types.js'
 
-/** An empty map allows any name. */
+/** The maps are by name. If one is empty, the workflow declares nothing of that kind, and any name is allowed. */
 export interface RunSchemas {
   readonly input: Schema | undefined
   readonly output: Schema | undefined

@@ -22,6 +22,7 @@ export function runOptionsOf(argument: string | RunOptions | undefined): RunOpti
   expectIdReuse(argument.reuseId)
   expectLabels(argument.labels)
   if (argument.signal === undefined) return argument
+  // The data can be any value, so leave it out of the check.
   const { data: _data, ...signal } = argument.signal
   if (typeof signal.name !== 'string')
     throw invalidArgument('signal', argument.signal, 'a signal for the run, as { name, data }')

@@ -81,7 +81,10 @@ export const BACKOFF_DEFAULT = { initialMs: 1_000, factor: 2, maxMs: 60_000, jit
 /** With the default backoff, this many attempts of a workflow function take four minutes, and outlast a rolling deploy. */
 const FUNCTION_ATTEMPTS_MAX = 10
 const CONCURRENCY_DEFAULT = 100
-/** A simulation must not depend on the machine that runs it. */
+/**
+ * The number of cores that is assumed if none is given, so that a simulation does not depend on the machine that runs
+ * it.
+ */
 const SIMULATED_CORES = 4
 const MEMORY_MB = { min: 128, default: 512 }
 
@@ -116,26 +119,35 @@ export interface TaskDefinition {
   readonly id: string
   readonly timeoutMs: number
   readonly maxAttempts: number
-  /** See `concurrencyOf` for the default. */
+  /** How many attempts each host runs at once. Undefined means the default, which `concurrencyOf` supplies. */
   readonly concurrency: number | undefined
   readonly isolation: { readonly memoryMb: number } | null
   readonly backoff: BackoffPolicy
   readonly heartbeatTimeoutMs: number | null
   readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
-  /** The handler is a workflow function, whose job takes turns instead of calling it once. */
+  /**
+   * The handler is a workflow function, which the worker replays and feeds the outcomes of its steps, instead of
+   * calling it once.
+   */
   readonly isDurable?: true
-  /** What such a function declares. */
+  /** For a workflow function, the schemas of its input, signals, updates and published values. */
   readonly runSchemas?: RunSchemas
   /** The handler is the body of `ctx.transaction`, and takes a `Transaction`. */
   readonly isTransaction?: true
-  /** The `reserveFor` of such a body. */
+  /** For a transaction, how long it may keep other writers away from the keys that it has read. */
   readonly reserveForMs?: number
   /** A larger result is stored apart from its run. The default is `INLINE_BYTES_MAX`. */
   readonly inlineBytesMax?: number
-  /** Where the function has asked for an inline step. Its body sees the `AsyncLocalStorage` values of that place. */
+  /**
+   * For an inline step (the body of `ctx.step`): the place where the function has asked for it. The body sees the
+   * `AsyncLocalStorage` values of that place.
+   */
   readonly asyncContext?: AsyncContext
-  /** Set for an inline step whose idempotency key may not survive a restore. It is called when the body reads the key. */
+  /**
+   * Set for an inline step whose idempotency key may differ if the step is repeated after a restore from a backup. It
+   * is called when the body reads the key.
+   */
   readonly onUnstableKey?: () => void
 }
 
@@ -256,7 +268,10 @@ export function tasksIn(modules: readonly object[]): ReadonlyMap<string, TaskDef
   return exportedBy(modules, isTask, ({ id }) => id)
 }
 
-/** Selects tasks by id, for a host that runs nothing else. A function is reduced to its task, without its workflow. */
+/**
+ * Selects tasks by id, for a host that runs nothing else. The result of `fn` or `workflow` is both a task and a
+ * workflow, and is reduced to its task.
+ */
 export function onlyTasks(modules: readonly object[], ids: readonly string[]): object[] {
   const selected = [...tasksIn(modules).values()].filter(({ id }) => ids.includes(id))
   // `Object.entries` leaves out the symbol that marks a workflow.

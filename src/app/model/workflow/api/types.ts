@@ -1,6 +1,10 @@
 /**
  * The public types that graphs and workflow functions share: their options, and what users read of a run, such as its
  * status, graph, history and journal.
+ *
+ * A *graph* declares all its steps at the start. A *workflow function* asks for steps as it runs, and is replayed from
+ * its *journal*, the stored outcomes of those steps. Its *round* lasts until it returns or continues as new. A
+ * *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
 import type { Duration } from '../../../../common/base/duration.js'
@@ -45,7 +49,8 @@ export type UpdatePart<Schemas, Part extends keyof UpdateSchemas> =
   Schemas extends Record<Part, Schema<infer T>> ? T : unknown
 
 /**
- * The same before its schema has parsed it: the data that a caller sends, or the answer that a handler returns.
+ * The type of an update's data or answer before its schema has parsed it: what a caller sends, or what a handler
+ * returns.
  * @inline
  */
 export type SentUpdatePart<Schemas, Part extends keyof UpdateSchemas> =
@@ -214,11 +219,11 @@ export interface Workflow<
 > extends Entity<unknown, unknown, RunCommands<Input>> {
   /** Carries the types for the compiler. It does not exist at run time. */
   readonly signature?: (input: Input) => Result
-  /** Carries the types of the signals in the same way. */
+  /** Carries the types of the signals for the compiler. It does not exist at run time. */
   readonly signalTypes?: Signals
-  /** The same for the updates. */
+  /** Carries the types of the updates for the compiler. It does not exist at run time. */
   readonly updateTypes?: Updates
-  /** The same for the published values. */
+  /** Carries the types of the published values for the compiler. It does not exist at run time. */
   readonly publishedTypes?: Published
 }
 
@@ -333,7 +338,10 @@ export type TaskStatus =
   | 'stuck'
   | 'failed'
   | 'cancelled'
-/** The status of a signal, timer, catch or restarted input. A signal that times out is `skipped` by default. */
+/**
+ * The status of a signal, timer, catch or restart input. It is `triggered` once the step has its value or its time has
+ * come. A signal that times out is `skipped` by default.
+ */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
 
 /** The error that a task threw. */
@@ -463,7 +471,7 @@ export interface RunGraph {
   readonly result?: unknown
   /** Why the run has failed, or is failing. */
   readonly error?: StepError
-  /** Set while the run is stuck. If there are several causes, it is one that `retry` repairs, if any is. */
+  /** Set while the run is stuck. If there are several causes, one that `retry` can repair is preferred. */
   readonly stuckOn?: StuckCause
   /** Set while the run is stopping its steps and compensating them: the status that it will then have. */
   readonly endingAs?: 'failed' | 'cancelled'
@@ -493,19 +501,33 @@ export interface HistoryEvent {
   /** Cluster time, in milliseconds since the Unix epoch. */
   readonly timestamp: number
   /**
-   * What happened. `completed`, `failed` and `skipped` are outcomes of a task. `timerFired` ends a sleep, a retry delay
-   * or the wait for a signal. `reassigned` means that an attempt was dispatched again, `discarded` that a result came
-   * too late, and `rejected` that a call to the run failed. `interrupted` means that a host aborted the attempt to shut
-   * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts. `aborted`
-   * ends a task of a stopping run. `sent` starts a command, and `delivered` ends a `noWorker` of a command or child.
-   * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
-   * operator has accepted that.
-   * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
-   * `resumed` means that a workflow function has started or has received the outcome of a step, `uncaught` that it
-   * has not caught a step's failure, `restarted` that `run.restart` was called, and `continued` that it has continued as new.
-   * `overdue` means that the run is waiting for a handler that has timed out.
-   * `resultLost` means that one of those has succeeded with a result that is too large.
-   * `offloaded` and `resultsOffloaded` mean that a result, or some results of a map, are now stored apart from the run.
+   * What happened.
+   *
+   * Tasks and other work:
+   * - `completed`, `failed`, `skipped`: the outcome of an attempt.
+   * - `reassigned`: an attempt was dispatched again.
+   * - `interrupted`: a host aborted the attempt in order to shut down.
+   * - `suspected`: an attempt that was repeatedly lost with its host was started apart from other such attempts.
+   * - `overdue`: the run is waiting for a handler that has timed out.
+   * - `aborted`: a task of a stopping run has ended without an outcome.
+   * - `discarded`: a result came too late to be used.
+   * - `sent`: a command was sent to its entity.
+   * - `delivered`: a command or child that had `noWorker` has found a host.
+   * - `resultLost`: a command or child has succeeded with a result that is too large.
+   * - `childRefused`: a deploy has changed the versions that a child would use. With `unpinned`, an operator has
+   *   accepted that.
+   * - `offloaded`, `resultsOffloaded`: a result, or some results of a map, are now stored apart from the run.
+   *
+   * Waiting:
+   * - `timerFired`: a sleep, a retry delay or the wait for a signal has ended.
+   * - `permitRequested`: the wait for a limit has begun. With `admitted`, a step or the run has all its permits.
+   *
+   * The run and its function:
+   * - `rejected`: a call to the run has failed.
+   * - `restarted`: `run.restart` was called.
+   * - `resumed`: a workflow function has started, or has received the outcome of a step.
+   * - `uncaught`: the function has not caught a step's failure.
+   * - `continued`: the function has continued as new.
    */
   readonly type:
     | 'started'

@@ -2,6 +2,10 @@
  * Defines `graph`, and turns any workflow into an entity type. Each run is one entity of that type. Its reducers and
  * commands are built in, and call the user's code only to build the graph of a new run and to validate what callers
  * send.
+ *
+ * Every run has a *graph*, the list of its steps. That of a workflow function has a single task, the function itself. A
+ * *root* run is started by a caller, and a child by another run, whose *pins* name the versions of the code that the
+ * child must use.
  */
 
 import {
@@ -83,16 +87,19 @@ interface WorkflowCode {
 
 /** What a host has for building the graphs of one workflow. */
 interface HostedCode {
+  /** All versions of the workflow that the host lists. */
   readonly codes: readonly WorkflowCode[]
+  /** Returns the newest version of each task and workflow. */
   readonly versions: () => Versions
 }
 
 /** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
 export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
-  /** The limits of every run, unless a function chooses them. */
+  /** The limits of every run. Undefined if there are none, or if the option `limit` is a callback that chooses them. */
   readonly runLimits: readonly LimitSpec[] | undefined
+  /** Lets the host hand a large input, which it has loaded beforehand, to the synchronous command `start`. */
   readonly largeStarts: LargeStarts
-  /** See `CauseSeed`. A host sets it when it registers the workflow. */
+  /** Keeps idempotency keys apart from those of other clusters. A host sets it when it registers the workflow. */
   readonly salt?: string
   /** Whether the user's function has a parameter for the input, without a default. */
   readonly takesInput: boolean
@@ -175,6 +182,7 @@ export function defineWorkflow(
     return graphFrom(limits ? { ...settings, limits } : settings, input)
   }
   const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas }
+  // These commands know only this one version. A host replaces them in `withHostedVersions`.
   const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, handlers),
@@ -207,7 +215,8 @@ export function withHostedVersions(
     ...taskVersions(tasksIn(modules).keys()),
     ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
   }
-  // The host's own tasks were deployed with its functions, whereas other hosts may be ahead or behind.
+  // The host's own versions take precedence. They were deployed with its workflows, whereas other hosts may be ahead or
+  // behind.
   const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
   const result = new Map(definitions)
   for (const definition of newest) {
@@ -244,16 +253,23 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
   return { ...definition, log: RUN_LOG, expectMessageArguments }
 }
 
-/** The commands of a run have further parameters for the SDK's own use, which would swallow a second value. */
+/**
+ * Rejects surplus arguments in `ctx.send(…).start` and `.signal`. These commands have further parameters for the SDK's
+ * own use, and a user's surplus value would silently be taken for one of them.
+ */
 function expectMessageArguments(command: string, args: readonly unknown[]): void {
   if (command === 'start' || command === 'signal')
     expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
 }
 
+/**
+ * Builds the commands of a workflow's runs, which are the built-in handlers together with the user's code and schemas.
+ */
 function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
   const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
-    // A function runs on the hosts, so its version is not the caller's to choose.
+    // A caller that has the definition sends the graph that it has built. That of a workflow function is ignored: the
+    // function runs on the hosts, so its version is not the caller's to choose.
     const given = sent?.isFunction ? undefined : sent
     const code = codeOf(given?.version) ?? newest
     // A caller's graph may have been built from an input that this host's schema does not accept.
@@ -322,7 +338,10 @@ function parseData(what: string, schema: Schema | undefined, data: unknown): unk
   return schema === undefined ? data : copyIntoRun('the data', validate(what, schema, data))
 }
 
-/** The run would try to load what such data refers to, and be stuck for good. */
+/**
+ * Rejects data that looks like the reference to a large value. The run would try to load that value, and be stuck for
+ * good.
+ */
 function expectNoReference(data: unknown): void {
   if (isLargeValue(data))
     throw new ValidationError('the data', [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
@@ -332,6 +351,7 @@ function expectNoReference(data: unknown): void {
 function chosenLimits(choose: (input: unknown) => unknown, input: unknown): readonly LimitSpec[] | undefined {
   const chosen = protectBuiltIns(() => choose(copyOf('the input', input)))
   if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
+  // Keep a later rejection of that promise from ending the process as an unhandled one.
   void (chosen as PromiseLike<unknown>).then(undefined, () => {})
   throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
 }

@@ -55,6 +55,7 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
   const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
   const runs = graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input))
+  // One object is both the workflow and the task, so it can be passed wherever either is expected.
   const definition = { ...runs, ...step, takesInput: handler.length > 1 }
   return definition
 }

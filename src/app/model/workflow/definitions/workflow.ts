@@ -79,9 +79,11 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     name,
     workflowOptions,
     (settings, input) => {
-      // A schema may transform the input or add a random default, so the run stores what it has made of it.
+      // A schema may transform the input or add a random default, so the parsed input is stored with the function's
+      // node. Without a schema, the function gets the run's own input, which need not be stored twice.
       const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]
       return {
+        // `task` is defined below, before any run is started.
         nodes: [{ type: 'task', target: task.id, inputs }],
         result: { node: FUNCTION_NODE },
         isFunction: true,

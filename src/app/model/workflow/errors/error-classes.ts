@@ -1,4 +1,11 @@
-/** Lets `instanceof` recognize an error that was stored, and then rebuilt in another process (decision 0124). */
+/**
+ * Lets `instanceof` recognize an error that was stored, and then *rebuilt* in another process (decision 0124).
+ *
+ * Only the names of the error's classes are stored, such as `['CardError', 'PaymentError']`. A rebuilt error gets the
+ * prototype of the nearest class that this file knows. A user's class cannot be looked up by its name, so this file
+ * installs `Error[Symbol.hasInstance]`, which every subclass inherits. For `error instanceof PaymentError`, that hook
+ * compares the names of `PaymentError` and its superclasses with the end of the stored list.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../api/task.js'
@@ -31,14 +38,17 @@ export function setClassNames(error: Error, names: readonly string[]): void {
   Object.setPrototypeOf(error, nearestKnown.prototype)
   Object.defineProperty(error, CLASS_NAMES, { value: names })
   if (names.every((name) => KNOWN_CLASSES.has(name))) return
-  // A class cannot be looked up by its name. But all subclasses inherit this hook, to which `instanceof` passes them.
+  // The error has a user's class, so install the hook, unless that has been done.
   for (const base of [Error, DOMException]) {
     if (Object.hasOwn(base, Symbol.hasInstance)) continue
     Reflect.defineProperty(base, Symbol.hasInstance, { value: hasInstance, configurable: true })
   }
 }
 
-/** Works like the ordinary `instanceof`, except for a rebuilt error, which also gets the methods of a class that matches. */
+/**
+ * The hook, whose `this` is the class on the right of `instanceof`. It differs from the ordinary test only for a
+ * rebuilt error. If the names match, that error also gets the class's prototype, so that the class's methods work.
+ */
 function hasInstance(this: { readonly prototype?: object }, value: unknown): boolean {
   if (Function.prototype[Symbol.hasInstance].call(this, value)) return true
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, CLASS_NAMES)) return false
@@ -49,6 +59,7 @@ function hasInstance(this: { readonly prototype?: object }, value: unknown): boo
   return isMatch
 }
 
+/** Returns the class names along a prototype chain, up to but excluding `Error`. */
 function namesFrom(first: object | null): string[] {
   const names: string[] = []
   for (let prototype = first; prototype !== null; prototype = Object.getPrototypeOf(prototype)) {

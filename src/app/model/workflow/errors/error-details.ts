@@ -2,6 +2,9 @@
  * Records what a `catch` block may ask of an error, apart from its name, message and causes: its classes, its fields
  * and its *markers*. A marker is a property `[Symbol.for(name)]: true`, by which some libraries recognize their own
  * errors.
+ *
+ * A *failure* is the stored form of a thrown error, with its causes and its *members* (the `errors` of an
+ * `AggregateError`).
  */
 
 import { isRecord } from '../../entity/equality.js'
@@ -13,7 +16,7 @@ import { classNamesOf, impliedClassNames } from './error-classes.js'
 
 /** The fields of an error, its causes and its members share this much. */
 const FIELDS_BYTES_MAX = 4 * 1024
-/** The same for the names of their classes, markers and omitted fields. */
+/** The names of their classes, markers and omitted fields share this many characters. */
 const NAMES_LENGTH_MAX = 2 * 1024
 const FIELDS_MAX = 64
 /** The property in which a rebuilt error lists its omitted fields, so that they stay known if it is stored again. */
@@ -26,10 +29,14 @@ export class ErrorDetailsRecorder {
   #fieldBytesLeft = FIELDS_BYTES_MAX
   #namesLengthLeft = NAMES_LENGTH_MAX
 
-  /** `recorded` has what is stored anyway. This never throws. */
+  /**
+   * Returns the details of a thrown value. `recorded` has the properties that are already stored, such as its name and
+   * code. This never throws.
+   */
   detailsOf(thrown: unknown, recorded: TaskFailure): ErrorDetails {
     try {
       const isError = typeof propertyOf(thrown, 'stack') === 'string'
+      // A thrown value that is no error, such as a string or a plain object, is stored whole if it fits.
       const copy = isError ? null : this.#copyIfFits(thrown)
       if (copy !== null) return copy
       return typeof thrown === 'object' && thrown !== null ? this.#detailsOfObject(thrown, recorded) : {}
@@ -95,7 +102,10 @@ function markersOf(error: object): string[] {
   return symbols.flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
 }
 
-/** The rows that hold a failure nest it further, and must stay within the encoder's limit. */
+/**
+ * The limit on the nesting of a field. The rows that hold a failure add further levels, and must stay within the
+ * encoder's limit.
+ */
 const DEPTH_MAX = 32
 
 /** @throws Error if the value is nested too deeply, or has a secret that cannot be masked. */
@@ -108,6 +118,7 @@ function withoutSecrets(value: unknown, depth: number): unknown {
   if (value instanceof Set) return new Set([...value].map(visit))
   if (value instanceof Map) return new Map([...value].map(visitEntry))
   if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(visitEntry))
+  // Bytes cannot be masked without corrupting them, so a field whose bytes contain a secret is omitted.
   const text = value instanceof Uint8Array ? String.fromCharCode(...value) : ''
   if (maskSecrets(text) !== text) throw new Error('the bytes contain a secret')
   return value

@@ -17,7 +17,8 @@ const LENGTH_MAX = { name: 100, message: 1_000, stack: 2_000 }
 /** An error can have many members, and all must fit into the room that a run has for failures. */
 const MEMBER_LENGTH_MAX = { name: 50, message: 200, stack: 300 }
 /**
- * Once that room is used up, the further failures of a run are shrunk, so that together they take at most this much.
+ * A run has a fixed room for whole failures. When it is full, `shrinkFailure` cuts further ones to equal shares of
+ * this.
  */
 const SHRUNK_TOTAL_MAX = { bytes: 128 * 1024, messageLength: 30_000 }
 
@@ -56,8 +57,12 @@ export function fromStepError({ step: _step, ownMessage, ...failure }: StepError
 }
 
 /**
- * Returns as much of a failure as fits into one step's share, for a run in which many of its `steps` have failed at
- * once. The name, the code and the start of the message always stay.
+ * Returns as much of a failure as fits into one step's share, for a run with this many `steps` of which many have
+ * failed at once. It returns the first of three forms that fits, none of which has stacks:
+ * - `whole`: everything else.
+ * - `outline`: without fields, cause, members and thrown value. It lists the names of what is missing.
+ * - `minimal`: also without that list and the names of classes and markers. The name, the code and the start of the
+ *   message always stay.
  */
 export function shrinkFailure(failure: TaskFailure, steps: number): TaskFailure {
   const whole = withoutStacks(failure)

@@ -30,18 +30,25 @@ export function defineHidden(error: Error, key: PropertyKey, value: unknown): vo
   Object.defineProperty(error, key, { value, writable: true, configurable: true })
 }
 
+/** Rebuilds a cause or a member. If it was plain data instead of an error, it is returned as that. */
 function rebuildThrown(failure: TaskFailure): unknown {
   return 'value' in failure ? cloneValue(failure.value) : rebuildError(failure)
 }
 
-/** Empty slots stand for the omitted members. */
+/**
+ * Rebuilds the `errors` of an `AggregateError`. Empty slots stand for those that were not stored, so the length is
+ * right.
+ */
 function rebuildMembers({ errors = [], omittedErrors = 0 }: TaskFailure): unknown[] {
   const members = errors.map(rebuildThrown)
   members.length += omittedErrors
   return members
 }
 
-/** Reading such a field throws, because `error.response?.status === 402` would otherwise silently be false. */
+/**
+ * Defines the fields that could not be stored. Reading one throws, because `error.response?.status === 402` would
+ * otherwise silently be false.
+ */
 function defineOmittedFields(error: Error, names: readonly string[]): void {
   defineHidden(error, OMITTED_FIELDS, names)
   for (const name of names) {

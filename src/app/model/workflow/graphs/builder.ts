@@ -1,4 +1,11 @@
-/** The builder with which a graph's function creates the graph of a run. */
+/**
+ * The builder `w`, with which the user's function describes the *graph* of a run: its steps, or *nodes*, and their
+ * inputs. Nothing runs here. Each call such as `w.run` appends a node, and returns a `Ref`, a placeholder for that
+ * node's future value. Passing a `Ref` to another step makes an *edge* between the two.
+ *
+ * Workflow functions reuse `stepBuilder` and `compensationBuilder` with their own `AddNode`. A *compensation* is a step
+ * that undoes another if the run fails or is cancelled.
+ */
 
 import {
   canBeOptions,
@@ -39,6 +46,7 @@ const MAP_CONCURRENCY = { default: 100, max: 1_000 }
 export type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => unknown
 
 class Ref {
+  /** The nodes of the graph that the `Ref` belongs to, by which a `Ref` of another run is recognized. */
   readonly nodes: readonly NodeSpec[]
   readonly edge: Edge
 
@@ -74,6 +82,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
     )
   }
+  // Identifies this build to `expectUnshared`, which rejects an object that holds the changes of another run.
   const owner = Symbol()
   let copiedBytes = 0
   const onCopied = (bytes: number) => {
@@ -115,6 +124,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
   const returned = protectBuiltIns(() => build(builder, input))
   hasReturned = true
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
+    // Keep a later rejection of that promise from ending the process as an unhandled one.
     void (returned as PromiseLike<unknown>).then(undefined, () => {})
     throw invalid(`the graph's function returned a promise; ${ASYNC_ADVICE}`)
   }
@@ -135,7 +145,10 @@ export function copyIntoRun(what: string, value: unknown, owner?: Owner, onCopie
   return decode(bytes)
 }
 
-/** Skipping is no safe default for a saga: an order that is never confirmed would complete, and keep the payment. */
+/**
+ * Requires an explicit `onTimeout` in a graph that has compensations. The default, which skips the step, is not safe
+ * there: an order that is never confirmed would complete, and keep the payment.
+ */
 function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
   const signal = nodes.find(({ type, ms, onTimeout }) => type === 'signal' && ms !== undefined && !onTimeout)
   if (signal === undefined || nodes.every(({ compensates }) => compensates === undefined)) return
@@ -143,7 +156,7 @@ function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
   throw invalid(`the signal ${signal.target} can time out in a workflow that has compensations; ${advice}`)
 }
 
-/** `self` is what errors call the builder. */
+/** Returns the methods that add steps. `self` is the builder's name in error messages, such as `w` or `ctx`. */
 export function stepBuilder(add: AddNode, self = 'w') {
   return {
     run(task: unknown, ...inputs: unknown[]) {
@@ -164,6 +177,7 @@ export function stepBuilder(add: AddNode, self = 'w') {
       return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
     },
     child(workflow: unknown, input: unknown, ...rest: unknown[]) {
+      // A third argument that cannot be options is probably meant as a second input, and gets the error that says so.
       const hasOptions = rest[0] === undefined || canBeOptions(rest[0])
       const [options = {}, ...extra] = hasOptions ? rest : [{}, ...rest]
       expectNoExtraArguments(`${self}.child`, extra, ONE_VALUE)
@@ -190,7 +204,7 @@ export function stepBuilder(add: AddNode, self = 'w') {
   }
 }
 
-/** `compensates` is the index of `step`. */
+/** Returns the methods that add a compensation for `step`, whose index is `compensates`. */
 export function compensationBuilder(
   addNode: AddNode,
   { step, compensates, options }: { step: NodeSpec; compensates: number; options: CompensationOptions },

@@ -19,6 +19,7 @@ export const COLORS: Readonly<Record<GraphNode['status'], readonly [fill: string
 /** Renders the result of `run.graph()` as a Mermaid flowchart, coloured by status. Optional inputs are dotted. */
 export function toMermaid(graph: RunGraph): string {
   const boxes = nodesOf(graph).map((node, at) => {
+    // Mermaid takes `#code;` for a character that would otherwise have a meaning in its syntax.
     const label = `"${node.name.replace(/[^\w.-]/g, (char) => `#${char.charCodeAt(0)};`)}<br>${statusOf(node)}"`
     return `n${at}${doesWork(node) ? `[${label}]` : `([${label}])`}:::${colorOf(node)}`
   })

@@ -1,4 +1,10 @@
-/** The stored form of a run's graph, and its validation. */
+/**
+ * The stored form of a run's graph, and its validation.
+ *
+ * A *graph* lists the steps of a run, its *nodes*, with their inputs. An input is a plain value, or an *edge* to the
+ * node that supplies the value. A *compensation* is a node that undoes another. A *restart input* is a node whose value
+ * an operator sets in order to run one task again.
+ */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { expectName } from '../../entity/definition.js'
@@ -47,26 +53,31 @@ export interface NodeSpec {
   /** The wait does not end before this time, which was given as a Date. */
   readonly notBefore?: number
   readonly onTimeout?: 'skip' | 'fail'
-  /** The wait takes only the answer to this question. */
+  /** The wait takes only a signal that is sent with this `question`. */
   readonly question?: string
   /** The handler takes updates, and not signals. */
   readonly isUpdate?: true
-  /** The step belongs to `ctx.nonCancellable`, and goes on while its function unwinds. */
+  /** The step belongs to `ctx.nonCancellable`, and goes on while its function cleans up after a cancellation. */
   readonly isNonCancellable?: true
-  /** See `ChildRunOptions`. */
+  /**
+   * The id that the workflow's code has chosen for a child, and when the child may replace an earlier run with that id.
+   */
   readonly childId?: string
   readonly reuseId?: IdReuse
   readonly labels?: Labels
+  /** The name of the entity's command. */
   readonly command?: string
   /** The inline step is that of `ctx.transaction`. */
   readonly isTransaction?: true
+  /** How many children of a map may be open at once. */
   readonly concurrency?: number
+  /** The map drops the results of its children. */
   readonly collect?: false
   /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
   readonly compensates?: number
-  /** The limits of which each attempt needs a permit. */
+  /** The concurrency and rate limits that must admit each attempt. */
   readonly limits?: readonly LimitSpec[]
-  /** See `CompensationOptions`. */
+  /** What a compensation does if its step may or may not have taken effect. With 'wait', an operator decides. */
   readonly onUnknown?: 'wait' | 'run' | 'skip'
 }
 
@@ -103,6 +114,7 @@ export function checkGraph({ nodes, result }: Graph): void {
   for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
     const name = names[index]!
     if (type === 'signal' || type === 'restartInput') expectName('the name of a signal or restarted input', target)
+    // `nodeNames` adds a suffix to a name that is used again, so a name that differs from its target is a duplicate.
     if (name !== target && (type === 'signal' || type === 'restartInput')) {
       throw invalid(`the name ${target} is used twice; each signal and restart input needs a unique name`)
     }

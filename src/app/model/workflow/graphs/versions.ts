@@ -1,10 +1,13 @@
 /**
  * Keeps the children of a run on the code that the run started with (decision 0081).
  *
- * A child's graph is built when the child starts, possibly many deploys after its parent's. The parent therefore names
- * the version of the child's workflow, and hosts can list several. If the graph uses another version of a task or
- * workflow nevertheless, the child is refused. Substituting the old task would be wrong too, because the new workflow
- * function passes it the new task's arguments.
+ * A child's graph is built when the child starts, possibly many deploys after its parent's. So the parent sends *pins*:
+ * the version of the child's workflow, and the newest versions of all tasks and workflows at the time when the root run
+ * started. A host can list several versions of a workflow, and builds the child with the pinned one.
+ *
+ * Say that the task `charge` has gone from version 1 to 2 meanwhile, and the child's workflow was changed to use it
+ * without getting a new version itself. The child is then *refused*, and its parent waits. Substituting version 1 of
+ * the task would be wrong too, because the changed workflow passes the arguments of version 2.
  */
 import { RejectedError } from '../../entity/outcome.js'
 import { hasChildren, type NodeSpec } from './graph.js'
@@ -19,7 +22,7 @@ export type Versions = Readonly<Record<string, number>>
 export interface VersionPins {
   /** The version of the child's workflow. */
   readonly workflow?: number | undefined
-  /** See `RunState.versions`. */
+  /** The newest versions of the tasks and workflows that were hosted when the root run started. */
   readonly atStart?: Versions | undefined
 }
 
@@ -55,8 +58,9 @@ export function versionsToPin(
 }
 
 /**
- * Drops the versions of a parent's host if that host had other code than the process that built the parent's graph, as
- * happens in a rolling deploy. They then say nothing about the child's function.
+ * Returns the pins that apply to a child. `pins.workflow` comes from the process that built the parent's graph, and
+ * `atStart` from the parent's host. If they disagree about the child's workflow, the two had different code, as in a
+ * rolling deploy. `atStart` then says nothing about the code that builds the child, and is dropped.
  */
 export function applicablePins(workflow: string, pins: VersionPins): VersionPins {
   const hostedVersion = pins.atStart?.[workflowKey(workflow)]
@@ -69,7 +73,8 @@ export function expectPinnedVersions(nodes: readonly NodeSpec[], pins: VersionPi
   for (const [key, version] of Object.entries(versionsIn(nodes))) {
     const atStart = pins.atStart?.[key]
     if (atStart === undefined || version === atStart) continue
-    // A workflow may keep using an older version than the newest one. That is a rollback only if the newest is gone.
+    // A higher version than the pinned one always means new code. A lower one may be deliberate, because a workflow can
+    // keep using an old task. It means a rollback only if the pinned version is no longer hosted.
     const newest = hosted()[key]
     const isRolledBack = newest !== undefined && newest < atStart
     if (version > atStart || isRolledBack)

@@ -213,7 +213,7 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
       if (sizeError === null) {
         // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
         const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
-        // Only an uncertain step can have had several handlers, so only it needs the id to tell their reports apart.
+        // Only an uncertain step can get a second success, so only it needs the id to tell that from a repeated report.
         return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
       }
       const error = `${sizeError.code}: ${sizeError.message}`

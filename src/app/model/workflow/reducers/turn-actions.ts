@@ -22,7 +22,7 @@ export interface NewStep {
   readonly bytes: number
   /** The hash from which the step's idempotency key derives. A wait has none. */
   readonly cause?: string
-  /** A hash of what the step was given, which a replay compares with the one in the journal. */
+  /** A hash of the step's arguments, which a replay compares with the one in the journal. */
   readonly hash?: string
   /** The step is cancelled before it starts, because its branch had already lost its race. */
   readonly isRefused?: true
@@ -47,13 +47,13 @@ export interface UpdateAnswer {
 /** What the function has done in one turn. */
 export interface TurnActions {
   readonly steps: NewStep[]
-  /** The ids of the `ctx.patched` calls that the turn has recorded. */
+  /** The names for which `ctx.patched` first returned true in this turn. */
   readonly patches: string[]
   /** The steps that have lost a race. The function still receives their outcomes. */
   cancels?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
-  /** See `JournalTurn.rejects`. */
+  /** The updates whose handlers have thrown, by the names of the steps that received them. */
   rejects?: string[]
   published?: PublishedValue[]
   warnings?: string[]

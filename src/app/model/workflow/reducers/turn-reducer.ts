@@ -82,8 +82,8 @@ function deliver(run: FunctionRun, node: NodeState, { askedForNothing }: { asked
   closeStep(run, node, 'delivered')
   // A step also stays if its compensation may need it, or if it has not ended, like a cancelled child that is stuck.
   if (hasCompensation(node) || !isSettled(node)) return
-  // A turn that has asked for further steps has evidently handled the failure. With `onFailure: 'fail'`, an uncaught
-  // failure fails the run, and so no turn is taken back.
+  // Only a turn that has asked for no steps can be taken back. With `onFailure: 'fail'` none is, because an uncaught
+  // failure then fails the run.
   const canBeWithdrawn = node.status !== 'completed' && askedForNothing && run.onFailure !== 'fail'
   if (isActionNode(node) && (canBeWithdrawn || node.isUncertain)) limitRetainedSteps(run)
   else removeStep(run, node)

@@ -1,13 +1,18 @@
 /**
- * A value that is too large for a run's state is stored in a bucket, and the run holds a `LargeValue` in its place
- * (decision 0091). The run passes that reference on like any value. Hosts load it wherever user code gets the value.
+ * A value that is too large for a run's state is *stored apart*, in a bucket, and the run holds a `LargeValue` in its
+ * place (decision 0091). The run passes that reference on like any value. Hosts load it wherever user code gets the
+ * value.
  *
- * All values of a root run and its descendants have keys under that root, so they outlive the child that made them:
+ * The key of a value is a *scope*, which says who has made it, followed by the hash of its content. All values of a
+ * *root* (a run without a parent run) and of its descendants are under the root's workflow and id, so they outlive the
+ * child that made them. There are three kinds of scope:
  *
- * | key | value |
- * |---|---|
- * | `[workflow, id, startedAt, round, ...(workflow, id, round), hash]` | made by the root, or by the last child listed |
- * | `[workflow, id, 'input', hashOfInput, hash]` | the root's input, and the values in the graph built from it |
+ * - Made by the root: `[workflow, id, startedAt, round]`. The *round* counts how often the run's function has continued
+ *   as new, and is 0 for a graph.
+ * - Made by a child: its parent's scope, followed by the child's own `workflow, id, round`. For example, `['order',
+ *   'o-1', 1700000000000, 0, 'ship', 's-1', 0]`.
+ * - The root's input, and the values that were copied from it into the run's *graph*, its list of steps and their
+ *   arguments: `[workflow, id, 'input', hashOfInput]`.
  */
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -19,7 +24,10 @@ const MiB = 1024 * KiB
 
 /** A larger result is stored apart. This is also the size of the largest message between a child and its parent. */
 export const INLINE_BYTES_MAX = 256 * KiB
-/** The limit is lower for an input, because the graph usually holds a copy. */
+/**
+ * A larger input is stored apart. The limit is lower than for a result, because the arguments of the steps usually
+ * repeat the input.
+ */
 export const INLINE_INPUT_BYTES_MAX = 128 * KiB
 export const LARGE_VALUE_BYTES_MAX = 32 * MiB
 /** The limit on all results of a map together, and on all values in a graph. */
@@ -47,7 +55,10 @@ export interface LargeValue {
   }
 }
 
-/** Some results of a map. A result may itself be a `LargeValue`. */
+/**
+ * Some results of a map, the step that starts a child run for each item of a list. Pages are linked from the newest to
+ * the oldest. A result may itself be a `LargeValue`.
+ */
 export interface ResultPage {
   readonly previous: ValueKey | null
   readonly results: readonly (readonly [item: number, value: unknown])[]
@@ -97,11 +108,13 @@ export function lengthOf(value: unknown): number | undefined {
   return Number.isSafeInteger(length) && length! >= 0 ? length : undefined
 }
 
+/** Returns an item of a list. If the list is stored apart, returns a reference to the item, and loads nothing. */
 export function itemAt(list: unknown, item: number): unknown {
   if (!isLargeValue(list)) return (list as unknown[])[item]
   return { $largeValue: { ...list.$largeValue, item } }
 }
 
+/** Turns off the limit on the size of a row, because `encodeRunValue` checks its own limit. */
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
 /**
@@ -110,7 +123,8 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
  * @throws HoldfastError `INVALID_ARGUMENT` if it cannot be stored, or `TOO_LARGE`.
  */
 export function encodeRunValue(what: string, value: unknown, bytesMax = LARGE_VALUE_BYTES_MAX): Uint8Array {
-  // The encoder accepts undefined only inside another value.
+  // The encoder accepts undefined only inside another value, so wrap it in an array, and drop the array's one-byte
+  // header.
   const encoder = (given: unknown) =>
     given === undefined ? encodeLargeValue([given], 'msgpack').subarray(1) : encodeLargeValue(given, 'msgpack')
   const bytes = encodeChecked(what, value, UNBOUNDED, encoder)

@@ -1,13 +1,18 @@
 /**
- * The stored form of a run's output stream (decision 0092). A row holds consecutive segments, and its key ends with the
- * position of its last event, so a scan from any position starts with the row that has the next event.
+ * The stored form of a run's *output*, the stream that `run.output()` reads (decision 0092). An *event* of the stream
+ * is a *chunk* (a value that a step has passed to `ctx.write`), a *reset* (which tells readers to discard a step's
+ * earlier chunks), or a link to the stream of a child run.
+ *
+ * A *segment* is one event, or several consecutive chunks of one handler. A row holds consecutive segments. Its key
+ * ends with the position of its last event, so a scan from any position starts with the row that has the next event.
  */
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 
 /**
- * The place of an event in a stream. `revision` is that of a commit of the run, and `offset` counts from 1 the events
- * that were numbered under it. A new owner can thus continue after a new commit, without reading the stream.
+ * The place of an event in a stream. `revision` is the number of a commit of the run, and `offset` counts from 1 the
+ * events that were numbered under that commit. A host that takes the run over need not read the stream to find its end:
+ * it makes a new commit, whose positions are higher than all earlier ones.
  */
 export type Position = readonly [revision: number, offset: number]
 
@@ -107,7 +112,7 @@ export function joinSegments(segments: readonly Segment[]): Segment[] {
   for (const next of segments) {
     const last = joined.at(-1)
     const isContinued = last?.type === 'chunks' && next.type === 'chunks' && last.step === next.step
-    // Another handler of the step would have started a new revision.
+    // Chunks of one step under one revision come from one handler, because a change of handler takes a new commit.
     if (!isContinued || revisionOf(last) !== revisionOf(next)) joined.push(next)
     else {
       const bytes = concatenate(last.bytes, next.bytes)

@@ -7,7 +7,7 @@ import { entityName } from '../../entity/rows.js'
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
 export const RUN_FORMAT = 5
 
-/** Refuses a run that this release cannot read. Work on many runs skips such a run. */
+/** Thrown for a run that this release cannot read. An operation on many runs catches it with `skipOtherFormat`. */
 export class RunFormatError extends HoldfastError {
   constructor(key: EntityKey, format: number) {
     const problem = `the run ${entityName(key)} is stored in format ${format}, but this release reads format ${RUN_FORMAT}`

@@ -13,7 +13,8 @@ export function deletionObstacle({ state, pending }: EntityMachine): string | nu
   const [message] = pending.messages.values()
   if (message !== undefined)
     return `its message to ${message.type}/${message.to} is not delivered yet; check that a host runs ${message.type}`
-  // A child that has outlived the run may use its large values, and will report to it.
+  // A function can return while a child is still running. That child may read values that are deleted with this run,
+  // and will report to it.
   if (run.status === 'completed' && indexOf(run).total('independentChildren') > 0)
     return 'one of its children is still open; wait for that run, or terminate it'
   if (indexOf(run).size('awaitingResolution') > 0) return 'the outcome of a transaction is not known yet; try again'

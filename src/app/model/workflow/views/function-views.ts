@@ -1,6 +1,9 @@
 /**
  * Answers the requests that wait for a workflow function: for the answer to an update, or for a value of `ctx.publish`.
  * The host asks again after each commit, for as long as the outcome is null.
+ *
+ * An *update* is a signal whose sender waits for the handler's answer. In the phase 'closed', the function runs no
+ * more.
  */
 
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
@@ -35,7 +38,11 @@ export function forgottenAnswer(id: string): Outcome {
   return { failed: 'OUTCOME_UNKNOWN', message: `${id} has received the update, but no longer has its answer` }
 }
 
-/** A first read, which has no `after`, waits for the signals up to `sinceMs`. A later one waits for a change. */
+/**
+ * Returns the reply to a read of a published value, or null to keep waiting. A first read has no `after`, and waits
+ * until the function has received the signals that came by `sinceMs`. A later read gives the version that it knows as
+ * `after`, and waits for another.
+ */
 export function publishedOutcome(
   run: FunctionRun,
   { name, after }: { name: string; after: number | null },
@@ -50,12 +57,13 @@ export function publishedOutcome(
 }
 
 /**
- * Whether the function has yet to take its first turn, or to receive a signal that came by `sinceMs`. A caller that
- * sends a signal and then reads a published value must see what the function has made of that signal.
+ * Whether the function has yet to be called, or to receive a signal that came by `sinceMs`. A caller that sends a
+ * signal and then reads a published value must see what the function has made of that signal.
  */
 function isBehind(run: FunctionRun, sinceMs: number): boolean {
   if (functionNodeOf(run).status !== 'running' || isBroken(run)) return false
-  // A function that keeps continuing as new would otherwise never count as started.
+  // After `continueAsNew` (a round above 0), wait for the new call only if there are signals for it. Otherwise a read
+  // of a function that keeps continuing as new might wait for ever.
   const isStarting =
     needsFirstTurn(run.function) && (run.function.round === 0 || run.function.signals.some(({ at }) => at <= sinceMs))
   return isStarting || (nextMatch(run)?.signal.at ?? Number.POSITIVE_INFINITY) <= sinceMs

@@ -1,4 +1,11 @@
-/** Derives the entry by which a run's shard lists it, counts it, and finds it after a failover if it has work to do. */
+/**
+ * Derives a run's *listing*: the entry by which its shard lists it and counts it, and by which a new owner of the shard
+ * finds the runs that have work to do.
+ *
+ * - `busyKey` is the run's fairness key if its host has something to do for it, and otherwise null.
+ * - `tags` are the tasks that an open run needs. The shard counts the runs with each tag, for `requiredTasks`.
+ * - `root` is the topmost ancestor of a child run, as `workflow/id`.
+ */
 
 import type { Listing } from '../../entity/listing.js'
 import { formatLabels } from '../api/labels.js'
@@ -16,9 +23,12 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   const labels = run.labels && formatLabels(run.labels)
   const root = run.parentScope && rootNameOf(run.parentScope)
   const index = indexOf(run)
+  // The host must dispatch running tasks, store the last results of maps, and find out whether transactions have
+  // committed.
   const isBusy = index.total('runningTasks') + index.size('awaitingLastPage') + index.size('awaitingResolution') > 0
   const busyKey = isBusy ? fairnessKey : null
-  // The tags count the open runs that need each task. A function's steps are not known in advance, so its tags change.
+  // A graph's tasks are fixed. A function's are not known in advance, so its tags change, and `tagsKey` shows when they
+  // have.
   if (isFinished(status)) return { status, updatedAt, labels, root, busyKey, tags: () => [] }
   if (run.function === undefined) return { status, updatedAt, labels, root, busyKey, tags: () => allTasksOf(run) }
   const tags = index.openTasks()

@@ -1,4 +1,11 @@
-/** Derives the public views of a run from its state and commits: its result, graph and history. */
+/**
+ * Derives the public views of a run from its state and commits: its result, graph and history.
+ *
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
+ * it runs. `run.graph()` shows both kinds as a list of *nodes*, one for each step. A function has a node for itself
+ * too. A step is *stuck* if it has failed permanently and waits for an operator's repair. A *compensation* is a step
+ * that undoes another step if the run fails or is cancelled.
+ */
 
 import type { Commit } from '../../entity/commit.js'
 import type { Handler } from '../../entity/definition.js'
@@ -76,7 +83,7 @@ function stuckReasonOf(workflow: string, id: string, run: RunState): string | nu
   return `${id} waits for a descendant: ${describeCause(report.cause)}`
 }
 
-/** Returns what the owner of a run logs for an event, because nobody may be watching that run. */
+/** Returns the warning that a run's host logs for an event, if any, because nobody may be watching that run. */
 export function warningOf(runName: string, event: string, data: unknown): string | undefined {
   const { error } = Object(data) as { error?: string }
   const advice = `see holdfast workflow history ${runName}`
@@ -129,6 +136,7 @@ export function nodeOf(run: RunState, node: NodeState): GraphNode {
     const source = nodeAt(run, from)
     return { from: source.name, isOptional: optional || source.spec.type === 'restartInput' }
   })
+  // The steps of a function have no inputs from other steps, so show the step after whose outcome it was asked for.
   if (asked?.after) inputs.push({ from: asked.after, isOptional: false })
   return {
     name,
@@ -180,7 +188,10 @@ function shownStatusOf(run: RunState, node: NodeState): GraphNode['status'] {
   return isInDoubt(node) ? 'running' : node.status
 }
 
-/** A function that waits for its steps is running, although it has no job. */
+/**
+ * A function's node is 'pending' whenever no worker executes it, as when it waits for its steps. To a user it is
+ * running all the same, unless the run is still waiting for a limit.
+ */
 function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState): GraphNode['status'] {
   if (status === 'pending' && !isWaiting) return 'running'
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
@@ -203,7 +214,10 @@ function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
   }
 }
 
-/** `valueRow` says where in the journal the event's value is. */
+/**
+ * A history event whose value may still have to be read. `valueRow` then identifies the row of the function's journal
+ * that has it.
+ */
 export type StoredHistoryEvent = HistoryEvent & {
   readonly valueRow?: { readonly round: number; readonly node: number }
 }
@@ -227,7 +241,10 @@ function isBookkeeping(type: string): type is Bookkeeping {
   return BOOKKEEPING_EVENTS.some((each) => each === type) || isPermitBookkeeping(type) || isOutputEvent(type)
 }
 
-/** Yields the history events of one commit, and applies the commit to `state` while doing so. */
+/**
+ * Yields the history events of one commit, and applies the commit to `state` while doing so. Events do not store their
+ * consequences, so `changes` is found by comparing the steps before and after each reducer.
+ */
 export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<StoredHistoryEvent> {
   const { timeMs: timestamp, events = [], cause, outcome = {} } = commit
   if (cause.kind === 'call' && ('rejected' in outcome || 'failed' in outcome)) {
@@ -260,6 +277,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const changed = nodesOf(run).filter((each) => {
       // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
       if (isFunctionNode(run, each) && each !== node && functionStatusOf(run, each) === 'running') return false
+      // Before the event 'started' there is no run, so list the steps that begin at once.
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
     })
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
