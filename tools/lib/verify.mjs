@@ -19,7 +19,7 @@ const packageChecks = (tarball) => [
 
 const checksFor = (updatesApi, tarballs) => [
   { name: 'format and lint', script: '@biomejs/biome/bin/biome', args: ['check', '.'] },
-  { name: 'lint with type information', script: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
+  { name: 'lint with type information', script: 'oxlint/bin/oxlint', args: ['--type-aware'] },
   { name: 'unused files, exports, packages', script: 'knip/bin/knip.js', args: [] },
   ...tarballs.flatMap(packageChecks),
   { name: 'public API', script: '../dist/test/conventions/api-report.js', args: updatesApi ? ['--update'] : [] },

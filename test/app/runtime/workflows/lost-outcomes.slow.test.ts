@@ -98,7 +98,7 @@ describe('a function that returns before its branch has ended', () => {
   }
 
   it.each<[string, Part]>([
-    // eslint-disable-next-line @typescript-eslint/no-misused-promises -- This is the mistake under test.
+    // oxlint-disable-next-line typescript/no-misused-promises -- This is the mistake under test.
     ['with a result', async (ctx) => [1, 2].forEach(async () => void (await branch(ctx)))],
     ['with an array of promises that it has not awaited', async (ctx) => [1, 2].map(() => branch(ctx)).length],
     [

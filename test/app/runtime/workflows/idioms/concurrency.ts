@@ -136,7 +136,7 @@ export const CONCURRENCY: Programs = {
   },
   async 'forEach(async) whose branches end in time'({ call, sleep }) {
     const delays = [2, 1]
-    // eslint-disable-next-line @typescript-eslint/no-misused-promises -- This is the idiom under test.
+    // oxlint-disable-next-line typescript/no-misused-promises -- This is the idiom under test.
     delays.forEach(async (ticks) => void (await call(`ship ${await call(`order ${ticks}`, ticks)}`)))
     await sleep(4)
   },

@@ -20,7 +20,7 @@ export const REPORTED: readonly ReportedDifference[] = [
   {
     title: 'forEach(async) just before the return',
     rule: 'A return ends all branches',
-    // eslint-disable-next-line @typescript-eslint/no-misused-promises -- This is the mistake under test.
+    // oxlint-disable-next-line typescript/no-misused-promises -- This is the mistake under test.
     program: async ({ call }) => ['a', 'b'].forEach(async (item) => void (await call(`ship ${await call(item)}`))),
     report: /a branch of it awaits the step a, and would never continue/,
   },
