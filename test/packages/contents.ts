@@ -1,10 +1,10 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import ts from 'typescript'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { root } from '../conventions/project.js'
 import { loadCopy } from './programs/load-copy.js'
-import { projects } from './projects.js'
+import { Project, projects, readPage } from './projects.js'
 
 const { sdkOnly, npm } = projects
 const folderOf = (name: string) => join(npm.path, 'node_modules', name)
@@ -117,6 +117,16 @@ export function contentsSuite(): void {
         'src/app/process/monitoring/server',
         'src/common/process/process-metrics',
       ])
+    })
+
+    it("creates certificates after the deploy guide's global installation", async () => {
+      const [install] = /^npm install --global .*$/m.exec(readPage('guides/deploy.md'))!
+      // The prefix is in a project of its own, so that Node finds no package of another installation above it.
+      const machine = new Project()
+      onTestFinished(() => machine.remove())
+      await machine.run(`cp ${npm.path}/holdfast-*.tgz .; ${install}`, { npm_config_prefix: machine.path })
+      await machine.run('bin/holdfast cert create certs --node db-0=db-0.example.org')
+      expect(readdirSync(join(machine.path, 'certs'))).toContain('node-db-0')
     })
 
     it('has stack traces that name its functions', async () => {

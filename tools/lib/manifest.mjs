@@ -1,7 +1,11 @@
 // Derives the package.json of a package from that of the checkout, and from what the package's files import.
 import { SDK, SERVER } from './packages.mjs'
+import { missingPeers } from './peers.mjs'
 
-export function manifestOf(spec, checkout, importedPackages) {
+/** `checkout` and `lock` are the contents of the checkout's package.json and package-lock.json. */
+export function manifestOf(spec, { checkout, lock }, importedPackages) {
+  const installed = [...importedPackages].filter((name) => name !== SDK.name && !isOptionalPeer(spec, checkout, name))
+  const needed = new Set([...importedPackages, ...missingPeers(lock, installed)])
   const { version, license, repository, type, engines, os } = checkout
   return {
     name: spec.name,
@@ -14,7 +18,7 @@ export function manifestOf(spec, checkout, importedPackages) {
     os,
     ...(spec === SERVER && { bin: checkout.bin, imports: checkout.imports }),
     ...entryPoints(spec),
-    ...dependencies(spec, checkout, importedPackages),
+    ...dependencies(spec, checkout, needed),
   }
 }
 
@@ -37,22 +41,26 @@ function entryPoints(spec) {
   return { main: exports['.'].default, types: exports['.'].types, typesVersions: { '*': subpathTypes }, exports }
 }
 
-function dependencies(spec, checkout, importedPackages) {
+function isOptionalPeer(spec, checkout, name) {
+  return spec.optionalPeers.includes(name) || name in checkout.peerDependencies
+}
+
+function dependencies(spec, checkout, neededPackages) {
   const fields = {}
   const add = (field, name, value) => {
     fields[field] = { ...fields[field], [name]: value }
   }
-  for (const name of [...importedPackages].sort()) {
+  for (const name of [...neededPackages].sort()) {
     if (name === SDK.name) {
       // The server imports the SDK's internals, so it needs exactly this version.
       add('peerDependencies', name, checkout.version)
-    } else if (spec.optionalPeers.includes(name) || name in checkout.peerDependencies) {
+    } else if (isOptionalPeer(spec, checkout, name)) {
       // npm enforces the range of an optional peer even in a project that never uses the feature that needs it.
       add('peerDependencies', name, '*')
       add('peerDependenciesMeta', name, { optional: true })
     } else {
       const field = ['dependencies', 'optionalDependencies'].find((each) => name in checkout[each])
-      if (field === undefined) throw new Error(`${spec.name} imports ${name}; add it to dependencies in package.json`)
+      if (field === undefined) throw new Error(`${spec.name} needs ${name}; add it to dependencies in package.json`)
       add(field, name, checkout[field][name])
     }
   }

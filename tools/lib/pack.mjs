@@ -112,7 +112,9 @@ async function bundleServer(root, shared) {
 function writeTarball(root, spec, { files, copied }, destination) {
   const specifiers = [...files].flatMap(([path, text]) => importsIn(path, text).map(({ specifier }) => specifier))
   const imported = new Set(specifiers.map(packageOf).filter((name) => name !== null && name !== spec.name))
-  const manifest = manifestOf(spec, JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), imported)
+  const readJson = (name) => JSON.parse(readFileSync(join(root, name), 'utf8'))
+  const project = { checkout: readJson('package.json'), lock: readJson('package-lock.json') }
+  const manifest = manifestOf(spec, project, imported)
 
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-pack-'))
   try {
