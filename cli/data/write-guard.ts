@@ -3,7 +3,7 @@ import { parseHead, parseHeadKey, parseUploadKey, type UploadKey } from '../../s
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { Holdfast, KeyInput } from '../../src/client/index.js'
 import { hiddenSpan, type SpanOptions, storedSpan } from '../../src/client/scans/spans.js'
-import { APP_ROWS_SPAN } from '../../src/common/base/app-keys.js'
+import { APP_ROWS_SPAN, deployKeys } from '../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { formatKey } from '../../src/common/base/format-key.js'
 import type { Key } from '../../src/common/base/ids.js'
@@ -12,14 +12,15 @@ import { contains, covers, overlaps } from '../../src/common/base/span.js'
 /** @throws HoldfastError `INVALID_ARGUMENT` if deleting the key, now or with a TTL, would damage an app or a bucket. */
 export async function expectDeletable(db: Holdfast, key: KeyInput): Promise<void> {
   const stored = encodeKey(key)
-  if (contains(APP_ROWS_SPAN, stored)) throw appRowError(stored)
+  if (contains(APP_ROWS_SPAN, stored) && !isWakeKey(stored)) throw appRowError(stored)
   if ((await findUpload(db, decodeKey(stored))) !== null) throw bucketRowError(stored)
 }
 
 /** Like `expectDeletable`, but for storing any value, which would also damage the head of a bucket's value. */
 export async function expectWritable(db: Holdfast, key: KeyInput): Promise<void> {
-  await expectDeletable(db, key)
   const stored = encodeKey(key)
+  if (isWakeKey(stored)) throw appRowError(stored)
+  await expectDeletable(db, key)
   if (parseHeadKey(decodeKey(stored)) === null) return
   const existing = await db.getEntry<Uint8Array>(key, { raw: true })
   if (existing !== undefined && parseHead(existing) !== null) throw bucketRowError(stored)
@@ -38,6 +39,13 @@ export async function expectDeletableSpan(db: Holdfast, options: SpanOptions): P
       if (!covers(span, bucket)) throw bucketRowError(encodeKey(key))
     }
   }
+}
+
+/** Any user of an app can store anything in its wake key. Deleting it is safe, because waiting callers write it again. */
+function isWakeKey(stored: Key): boolean {
+  const key = decodeKey(stored)
+  const app: unknown = Array.isArray(key) ? key.at(-1) : undefined
+  return typeof app === 'string' && encodeKey(deployKeys.wake(app)) === stored
 }
 
 async function findUpload(db: Holdfast, key: KeyInput): Promise<UploadKey | null> {

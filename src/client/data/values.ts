@@ -3,6 +3,7 @@ import { addExtension, clearSource, Packr } from 'msgpackr'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { checkMsgpack } from '../../common/base/msgpack.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import { withCollections } from './collections.js'
 import { type CodecCapabilities, classOf, hasLoneSurrogate, isSimple, toEncodable } from './encodable.js'
@@ -92,7 +93,8 @@ export function encodeTrusted(value: unknown): Uint8Array {
 }
 
 /**
- * Decodes a value. The `buffer` of each Uint8Array or Buffer in it holds nothing else.
+ * Decodes a value, in time and memory that are linear in its size, whatever the bytes are.
+ * The `buffer` of each Uint8Array or Buffer in it holds nothing else.
  * @throws HoldfastError INTERNAL, if the bytes do not match the codec; INVALID_ARGUMENT, for arguments of the wrong
  * type.
  */
@@ -102,6 +104,8 @@ export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
   try {
     switch (codec) {
       case 'msgpack':
+        // Whoever may write a key can store any bytes in it, and may be trusted less than this reader (decision 0173).
+        checkMsgpack(bytes)
         // From a Buffer, msgpackr would return byte values as Buffers.
         return withCollections(packr.unpack(plain(bytes)), bytes)
       case 'json':

@@ -106,10 +106,31 @@ class MsgpackScanner {
   #extension(code: number, length: number): 0 {
     const type = this.#uint(1)
     const isRecord = type === EXTENSIONS.record && this.#format === 'frame'
-    if (code === 0xd4 && (isRecord || type === EXTENSIONS.undefined)) return this.#skip(length)
+    if (code === 0xd4 && isRecord) return this.#recordDefinition()
+    if (code === 0xd4 && type === EXTENSIONS.undefined) return this.#skip(length)
     if (type === EXTENSIONS.timestamp && TIMESTAMP_LENGTHS.includes(length)) return this.#skip(length)
     if (type === BUFFER_EXTENSION && this.#format === 'value') return this.#skip(length)
     throw new Error(`extension ${(type << 24) >> 24} differs between languages`)
+  }
+
+  /**
+   * Skips the id of a new kind of record, and checks the array of field names that follows. Every record of that kind
+   * shares the names, so with a long one, a small frame would become huge when it is logged or encoded again.
+   */
+  #recordDefinition(): 0 {
+    this.#skip(1)
+    const namesOffset = this.#offset
+    const header = this.#uint(1)
+    if (header >> 4 !== 0x9 && header !== 0xdc) throw new Error('a record has no array of field names')
+    const count = header === 0xdc ? this.#uint(2) : header & 0x0f
+    for (let name = 0; name < count; name++) {
+      const code = this.#uint(1)
+      if (code < 0xa0 || code >= 0xc0) throw new Error('a field name is not a string of at most 31 bytes')
+      this.#skip(code & 0x1f)
+    }
+    // The names are scanned once more, so that they count as items.
+    this.#offset = namesOffset
+    return 0
   }
 
   #skip(length: number): 0 {

@@ -1,7 +1,9 @@
 // Every tool that writes plain keys, against every kind of row that has an invariant. docs/reference/store.md has the table.
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { keys, shardNumber } from '../../../src/app/model/entity/rows.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import type { TupleElement } from '../../../src/common/base/tuple.js'
+import { HOSTILE_VALUES } from '../../support/hostile-msgpack.js'
 import { type RunningShop, startShop } from './shop.js'
 import { addTenant, intact, readTenant, userOf, users } from './tenants.js'
 
@@ -65,6 +67,22 @@ describe.each(Object.entries(ROWS))('%s', (name, keyOf) => {
       command === 'import' ? /line 1: .*INVALID_ARGUMENT|skipped 1 / : /belongs to an? (table|bucket|app)/,
     )
     expect(await shop.db.getEntry(keyOf())).toMatchObject({ version })
+  })
+})
+
+describe("an app's wake key, in which a user has stored an exponentially large value", () => {
+  const key = deployKeys.wake('shop')
+  beforeEach(async () => {
+    await shop.db.put(key, HOSTILE_VALUES['shared references beside a Set'], { raw: true, codec: 'msgpack' })
+  })
+
+  it('is deleted by holdfast delete', async () => {
+    await run('delete KEY', key)
+    expect(await shop.db.getEntry(key, { raw: true })).toBeUndefined()
+  })
+
+  it('is left alone by holdfast put, which says so', async () => {
+    expect((await run('put KEY 1', key)).err).toContain('belongs to an app')
   })
 })
 

@@ -7,6 +7,7 @@ import { DueReader } from '../../../src/platform/runner/next-due.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
 import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
+import { HOSTILE_VALUES } from '../../support/hostile-msgpack.js'
 
 const HOUR_MS = 3_600_000
 const exporting = (...definitions: object[]) => ({ settings: SETTINGS, load: () => definitions })
@@ -68,6 +69,17 @@ describe('a sleeping app', () => {
       await platform.deploy(exporting(fn('greet', { shards: 1 }, () => 'hi')))
       await platform.untilAsleep()
       await platform.db.delete(deployKeys.wake(APP))
+      expect(await invoke(platform)).toBe('hi')
+    }))
+
+  it('wakes for a new caller after a user has stored an exponentially large value in its wake key', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(fn('greet', { shards: 1 }, () => 'hi')))
+      await platform.untilAsleep()
+      const value = HOSTILE_VALUES['shared references beside a Set']
+      await platform.db.put(deployKeys.wake(APP), value, { raw: true, codec: 'msgpack' })
+      await platform.sleep(1_000)
+      expect(await platform.db.getEntry(deployKeys.wake(APP))).toMatchObject({ codec: 'bytes', value })
       expect(await invoke(platform)).toBe('hi')
     }))
 

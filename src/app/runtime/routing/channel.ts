@@ -28,7 +28,7 @@ export class Channel implements HostConnectionEvents {
   readonly #ports: AppPorts
   readonly #events: ChannelEvents
   readonly #connection: HostConnection
-  /** Inbound frames are validated, because anyone may connect. A dialing process trusts the hosts of its app. */
+  /** The fields of inbound envelopes are validated, because anyone may connect. Those of a host's replies are not. */
   readonly #isInbound: boolean
   #unsent: Envelope[] = []
   #unsentBytes = 0
@@ -74,7 +74,8 @@ export class Channel implements HostConnectionEvents {
   onFrame(frame: Uint8Array): void {
     this.silentTicks = 0
     try {
-      const envelopes = this.#isInbound ? decodeUntrustedFrame(frame) : (packr.unpack(frame) as Envelope[])
+      const decoded = decodeFrame(frame)
+      const envelopes = this.#isInbound ? decoded.map(toReceivedEnvelope) : (decoded as Envelope[])
       for (const envelope of envelopes) if (!this.#isClosed) this.#events.onEnvelope(envelope)
     } catch (error) {
       const { onProtocolError } = this.#events
@@ -100,10 +101,14 @@ export class Channel implements HostConnectionEvents {
   }
 }
 
-function decodeUntrustedFrame(frame: Uint8Array): ReceivedEnvelope[] {
+/**
+ * Decodes the envelopes of a frame, in time and memory that are linear in its size. Replies need that as much as
+ * requests, because the console and the CLI call the hosts of any app (decision 0173).
+ */
+export function decodeFrame(frame: Uint8Array): unknown[] {
   // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
   // name, so a small frame could produce a huge string.
   const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame') ? packr.unpackMultiple(frame) : []
-  if (more.length === 0 && Array.isArray(envelopes)) return envelopes.map(toReceivedEnvelope)
+  if (more.length === 0 && Array.isArray(envelopes)) return envelopes
   throw new Error('its frame is malformed')
 }

@@ -3,7 +3,6 @@ import { decodeValue } from '../../../client/data/values.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Key } from '../../../common/base/ids.js'
-import { checkMsgpack } from '../../../common/base/msgpack.js'
 import type { Write } from '../../../common/protocol/writes.js'
 
 /**
@@ -40,7 +39,6 @@ function checkKey(key: Key): void {
 
 function checkValue({ codec, value }: Extract<Write, { kind: 'put' }>): void {
   try {
-    if (codec === 'msgpack') checkMsgpack(value)
     decodeValue(value, codec)
   } catch (error) {
     const reason = ((error as Error).cause ?? error) as Error
