@@ -11,6 +11,6 @@ edits:
       if (job.host !== report.host || job.serial !== report.serial) return 'new'
   - file: src/app/model/workflow/jobs/function-reports.ts
     text: |-
-      report.sequence === 1 && report.claimId === claimId && report.entries === entries ? 'new' : 'fenced'
+      isFirstReport && isFromCurrentState ? 'new' : 'fenced'
     replacement: |-
-      report.sequence > 1 || (report.claimId === claimId && report.entries === entries) ? 'new' : 'fenced'
+      report.sequence > 1 || isFromCurrentState ? 'new' : 'fenced'

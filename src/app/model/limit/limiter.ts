@@ -58,7 +58,7 @@ export function limiterDefinition(
   hostedLimits: LimiterDefinition['hostedLimits'],
   limits: AppLimits,
 ): LimiterDefinition {
-  const step = (ctx: unknown, action: () => unknown) =>
+  const runWithEffects = (ctx: unknown, action: () => unknown) =>
     withEffects(ctx as LimiterContext, { hostedLimits }, limits, action)
   const handlers: CommandHandlers<typeof limiterCommands, LimiterContext> = {
     acquire(ctx, { tag, request }) {
@@ -68,15 +68,15 @@ export function limiterDefinition(
     start: (ctx, { tag }) => start(ctx, permitNameOf(ctx.caller!, tag)),
     release: (ctx, { tag, details }) => release(ctx, permitNameOf(ctx.caller!, tag), details),
   }
-  const commands = toEntityCommands(limiterCommands, handlers, step)
+  const commands = toEntityCommands(limiterCommands, handlers, runWithEffects)
   const model = { shards: LIMITER.shards, retention: '1m', initialState, events: reducers } as const
   return {
     ...builtInEntity(LIMITER.category, LIMITER.type, model, {
       commands,
-      timers: { due: (ctx) => step(ctx, () => {}) },
+      timers: { due: (ctx) => runWithEffects(ctx, () => {}) },
     }),
     onSettled: (ctx: LimiterContext, message: PendingMessage, outcome: Outcome) =>
-      step(ctx, () => onGrantSettled(ctx, message, outcome)),
+      runWithEffects(ctx, () => onGrantSettled(ctx, message, outcome)),
     hostedLimits,
   }
 }
@@ -205,9 +205,12 @@ function nextDueMs({ state, nowMs }: LimiterContext, limits: AppLimits): number 
   const starts = recentStarts(state, nowMs)
   if (starts.length > 0) {
     const { perMs } = state.settings.rate!
-    if (state.queue.front.length > 0 && hasRoomForHolder(state)) times.push(starts[0]![0] + perMs)
+    const [oldestStartMs] = starts[0]!
+    const [newestStartMs] = starts.at(-1)!
+    // A waiter that only the rate holds back can go on once the oldest start no longer counts.
+    if (state.queue.front.length > 0 && hasRoomForHolder(state)) times.push(oldestStartMs + perMs)
     // The limiter is deleted once its last start no longer counts.
-    else if (state.holders.size === 0) times.push(starts.at(-1)![0] + perMs)
+    else if (state.holders.size === 0) times.push(newestStartMs + perMs)
   }
   return times.length === 0 ? null : Math.min(...times)
 }
@@ -225,12 +228,12 @@ export function refill(ctx: LimiterContext, read: OverflowPage, changes: readonl
     else rows.set(dedupKey, decode<Waiter>(value))
   }
   // Leave out the new waiters beyond the end of the scan, because unread rows may precede them.
-  const known = [...rows.values()]
+  const inOrder = [...rows.values()]
     .filter(({ position }) => read.next === null || comparePositions(position, read.next) < 0)
     .sort((a, b) => comparePositions(a.position, b.position))
   const room = limits.inlineWaitersMax - ctx.state.queue.front.length
-  const waiters = known.splice(0, room)
-  ctx.emit('refilled', { waiters, next: known[0]?.position ?? read.next })
+  const waiters = inOrder.splice(0, room)
+  ctx.emit('refilled', { waiters, next: inOrder[0]?.position ?? read.next })
   for (const waiter of waiters) deleteRow(ctx, waiter)
 }
 

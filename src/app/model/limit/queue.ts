@@ -88,7 +88,8 @@ export function enqueue(queue: WaitQueue, waiter: Waiter): void {
 /** Removes the first waiter, whose turn has come. */
 export function dequeue(queue: WaitQueue): void {
   const { position } = queue.front.shift()!
-  queue.rounds.set(position[0], position[1])
+  const [priority, round] = position
+  queue.rounds.set(priority, round)
   leaveFlow(queue, position)
 }
 

@@ -101,15 +101,15 @@ function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): v
   const latest = due.at(-1)!
   const hasCurrent = catchUp === 'latest' || ctx.nowMs - latest <= LATE_AFTER_MS
   const missed = hasCurrent ? due.slice(0, -1) : [...due]
-  const times = catchUp === 'all' ? missed : []
-  skip(ctx, name, missed.length - times.length, MISSED)
+  const toQueue = catchUp === 'all' ? missed : []
+  skip(ctx, name, missed.length - toQueue.length, MISSED)
   if (hasCurrent) {
     const problem = overlapProblem(ctx, name)
-    if (problem === null || (overlap === 'queue' && queued.length === 0)) times.push(latest)
+    if (problem === null || (overlap === 'queue' && queued.length === 0)) toQueue.push(latest)
     else skip(ctx, name, 1, problem)
   }
-  skip(ctx, name, queued.length + times.length - QUEUED_MAX, `only the last ${QUEUED_MAX} are caught up`)
-  if (times.length > 0) ctx.emit('queued', { name, times })
+  skip(ctx, name, queued.length + toQueue.length - QUEUED_MAX, `only the last ${QUEUED_MAX} are caught up`)
+  if (toQueue.length > 0) ctx.emit('queued', { name, times: toQueue })
 }
 
 /**

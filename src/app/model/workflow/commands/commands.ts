@@ -92,6 +92,7 @@ export function start(
       `ids that start with ${CHILD_ID_PREFIX} belong to child runs; use another id than ${ctx.id}`,
     )
   if (ctx.state.run !== undefined) {
+    // An equal start is a repetition, and succeeds without doing anything.
     if (isEqualValue(ctx.state.run.input, input) && isEqualValue(ctx.state.run.parent, parent)) return
     const how = isEqualValue(ctx.state.run.parent, parent)
       ? `with an input other than ${formatArgument(input)}`
@@ -199,10 +200,9 @@ export const commands = {
     if (running !== undefined)
       throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
     // A pending node that has a value is a scheduled signal, which nothing has used yet.
-    if (
-      node.status !== 'pending' &&
-      !dependents.some((dependent) => ['pending', 'waiting'].includes(dependent.status) || hasFailed(dependent))
-    ) {
+    const isScheduledSignal = node.status === 'pending'
+    const willBeUsed = dependents.some((each) => ['pending', 'waiting'].includes(each.status) || hasFailed(each))
+    if (!isScheduledSignal && !willBeUsed) {
       throw rejection(
         'INVALID_STATE',
         `overriding ${name} would have no effect: no pending or failed task depends on it`,

@@ -217,15 +217,15 @@ function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
 /** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
 function openChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
   if (tag === null) return null
-  const { index, name, child } = identifyChild(tag, sender)
+  const { nodeNumber, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
-  const node = run?.nodes[index]
+  const node = run?.nodes[nodeNumber]
   const item = itemOf(name)
   if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
   const open = node.children.open.find(([each]) => each === item)
   if (open === undefined) return null
-  const generatedId = generatedChildId(run, index, open)
-  return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: index, item, child } : null
+  const generatedId = generatedChildId(run, nodeNumber, open)
+  return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: nodeNumber, item, child } : null
 }
 
 /**
@@ -234,23 +234,23 @@ function openChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
  */
 function anyChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
   if (tag === null) return null
-  const { index, name, child } = identifyChild(tag, sender)
+  const { nodeNumber, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
-  const node = run?.nodes[index]
+  const node = run?.nodes[nodeNumber]
   const item = itemOf(name)
   if (run === undefined) return null
   const hasLeft = node === undefined && run.function !== undefined
   const isOwnChild = name.startsWith(childIdPrefixOf(run), name.indexOf('/') + 1)
   if (!isOwnChild || !(hasLeft || node?.kind === 'children')) return null
-  return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
+  return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : nodeNumber, item, child }
 }
 
 /** `sender` is a child's `workflow/id`. In the returned `name`, a chosen id is replaced with the generated one. */
-function identifyChild(tag: ChildTag, sender: string): { index: number; name: string; child: string } {
+function identifyChild(tag: ChildTag, sender: string): { nodeNumber: number; name: string; child: string } {
   const idStart = sender.indexOf('/') + 1
   const child = sender.slice(idStart)
-  if (typeof tag === 'number') return { index: tag, name: sender, child }
-  return { index: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
+  if (typeof tag === 'number') return { nodeNumber: tag, name: sender, child }
+  return { nodeNumber: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
 }
 
 /** A generated id ends with a dot and the index of the child's item. */

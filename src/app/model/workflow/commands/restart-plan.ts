@@ -57,47 +57,52 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
   if (position < 0) throw unknownStep(turns, step!)
   expectNoKeptReturn(turns.slice(0, position), step)
-  const withdrawn = turns.slice(position)
-  const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
-  const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
-  for (const [, turn] of withdrawn.slice(1)) expectNoKeptStepEnded(turn, asked)
+  const withdrawnTurns = turns.slice(position)
+  const [firstEntry = entries.length, firstTurn] = withdrawnTurns[0] ?? []
+  const withdrawnSteps = new Map(
+    withdrawnTurns.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)),
+  )
+  for (const [, turn] of withdrawnTurns.slice(1)) expectNoKeptStepEnded(turn, withdrawnSteps)
   // The turn that asked for the named step may have asked for others, which are withdrawn with it.
   const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
   besideStep.delete(step!)
 
-  const numbers = nodesOf(run).flatMap(({ name, number }) => (asked.has(name) ? [number] : []))
+  // A withdrawn step is either still in the run's state, or has its number in the turn that received its outcome.
+  const withdrawnNumbers = nodesOf(run).flatMap(({ name, number }) => (withdrawnSteps.has(name) ? [number] : []))
   const redeliveries: Redelivery[] = []
   const repeated: string[] = []
   const writers: string[] = []
-  for (const [entry, { outcome, shown, hasOutput }] of withdrawn) {
+  for (const [entry, { outcome, shown, hasOutput }] of withdrawnTurns) {
     if (outcome === undefined) continue
     const { step: name, node: number, error, cancelled } = outcome
-    const kind = asked.get(name)
-    if (kind === undefined) {
+    const withdrawnStep = withdrawnSteps.get(name)
+    if (withdrawnStep === undefined) {
       // A turn that is kept has asked for this step, so it does not run again. `shown` is the journal's description of
       // the step, which every turn with an outcome has. Its short form has no status, and is used only for a completed
       // step.
       redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
       continue
     }
-    numbers.push(number)
+    withdrawnNumbers.push(number)
     const hadNoEffect = (error ?? cancelled)?.mayHaveBeenApplied === false
-    if (!hadNoEffect && needsForce(kind, besideStep.has(name))) repeated.push(name)
+    if (!hadNoEffect && needsForce(withdrawnStep, besideStep.has(name))) repeated.push(name)
     if (hasOutput) writers.push(name)
   }
 
   const { round, nextNumber } = run.function
-  const outcomes = withdrawn.flatMap(([, { outcome }]) => outcome ?? [])
+  const outcomes = withdrawnTurns.flatMap(([, { outcome }]) => outcome ?? [])
   // The outcome of a handler has a size only if it carries a signal or an update.
-  const handled = outcomes.find((outcome) => outcome.bytes > 0 && asked.get(outcome.step)?.type === 'handler')
+  const handled = outcomes.find((outcome) => outcome.bytes > 0 && withdrawnSteps.get(outcome.step)?.type === 'handler')
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
     ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
     firstEntry,
-    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...numbers),
+    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...withdrawnNumbers),
     redeliveries,
-    reopened: (firstTurn?.closes ?? []).filter((name) => !asked.has(name)).map((name) => closedWaitOf(run, name)),
+    reopened: (firstTurn?.closes ?? [])
+      .filter((name) => !withdrawnSteps.has(name))
+      .map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
     firstHandled: handled?.step,

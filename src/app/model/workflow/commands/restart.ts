@@ -38,7 +38,7 @@ const HAS_MOVED_ON = 'has moved on since its journal was read'
 export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>): void {
   const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
-  if (force !== true && run.function.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
+  if (force !== true && run.function.job !== undefined) throw stillRunningError(`the function of ${ctx.id}`)
   const { step, firstEntry, firstNumber, redeliveries, reopened } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
@@ -75,7 +75,8 @@ function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: Restart
   const { round, entries } = run.function
   // A run that has its result can be restarted, unless it was terminated, or is a child whose parent has already used
   // the result. Any other run must still be active.
-  if (!hasResult(run) || run.parent || run.status === 'terminated')
+  const mustBeActive = !hasResult(run) || run.parent !== undefined || run.status === 'terminated'
+  if (mustBeActive)
     expectActive(
       ctx,
       run,
@@ -99,7 +100,7 @@ export function isStalePlan(error: unknown): boolean {
   return error instanceof RejectedError && error.message.includes(HAS_MOVED_ON)
 }
 
-function isRunning(what: string): Error {
+function stillRunningError(what: string): Error {
   const advice = 'wait until it has ended, or abort it with { force: true } or --force'
   return rejection('INVALID_STATE', `${what} is running; ${advice}`)
 }
@@ -107,7 +108,7 @@ function isRunning(what: string): Error {
 /** A restart forgets the step, so the run must have nothing left to await or undo for it. */
 function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean): void {
   const { name, status, spec, hasNoWorker } = node
-  if (isRunningTask(node) && !hasNoWorker && !force) throw isRunning(name)
+  if (isRunningTask(node) && !hasNoWorker && !force) throw stillRunningError(name)
   // A handler can be aborted, but a command or a child run has yet to send its outcome to this step.
   if (status === 'running' && spec.type !== 'step' && spec.type !== 'task') {
     const advice = node.kind === 'children' ? ', or cancel its child runs' : ''
@@ -134,8 +135,10 @@ function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, wit
   // A step is beside the named one if the same turn asked for both, that is, after the same outcome.
   const isBesideStep = (node: NodeState) =>
     step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
-  const held = withdrawn.filter((node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)))
-  const names = [...new Set([...repeated, ...held.map(({ name }) => name)])]
+  const repeatedInState = withdrawn.filter(
+    (node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)),
+  )
+  const names = [...new Set([...repeated, ...repeatedInState.map(({ name }) => name)])]
   if (names.length === 0) return
   const list = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ' and more' : '')
   const problem = `the restart would repeat ${list}, which may have taken effect and was not undone`

@@ -271,7 +271,7 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
     isUndone: false,
     ...(needsUndo && { needsUndo }),
     ...(keepsKeys && { keyOrigin: { cause: run.cause, startedAt: run.startedAt } }),
-    ...(names.length > 0 && { repeatedSteps: listOf(names) }),
+    ...(names.length > 0 && { repeatedSteps: shortenedList(names) }),
   }
 }
 
@@ -283,7 +283,7 @@ function hasRepeatableKey({ spec }: ActionNode): boolean {
   return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)
 }
 
-function listOf(names: readonly string[]): string {
+function shortenedList(names: readonly string[]): string {
   const text = names.join(', ')
   return text.length > STEP_NAMES_LENGTH_MAX ? `${text.slice(0, STEP_NAMES_LENGTH_MAX).toWellFormed()}…` : text
 }

@@ -57,13 +57,13 @@ export function syncPermits(ctx: RunContext, run: RunState): void {
   const changed = index.changedHolders()
   const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
   // Each waiter asks for one limit at a time, so it may ask only if none of its requests is still unanswered or queued.
-  const idle = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
+  const readyToRequest = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
   for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
-  for (const node of idle.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
+  for (const node of readyToRequest.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
   index.clearChanges()
   // Whatever was left out stays marked for a later commit.
   for (const permit of obsolete.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(permit.node)
-  for (const node of idle.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(node)
+  for (const node of readyToRequest.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(node)
 }
 
 /** Records that the work has begun. The limiters count that toward their rates. */

@@ -105,7 +105,7 @@ export interface Graph extends RunSettings {
  */
 export function checkGraph({ nodes, result }: Graph): void {
   if (nodes.length > NODES_MAX) throw tooMany()
-  const restartTasks = new Map<number, string>()
+  const taskByRestartInput = new Map<number, string>()
   const names = nodeNames(nodes)
   const sourceOf = (name: string, { node }: Edge): NodeSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
@@ -131,21 +131,21 @@ export function checkGraph({ nodes, result }: Graph): void {
       if (type === 'catch' && !isAction(source))
         throw invalid(`w.catch was given ${names[edge.node]}, which cannot fail; expected ${ACTIONS}`)
       if (source.type !== 'restartInput' || ownRestartInput === edge.node) continue
-      const other = restartTasks.get(edge.node)
+      const other = taskByRestartInput.get(edge.node)
       const owner = compensates === undefined ? type : 'compensation'
       if (owner !== 'task') throw invalid(`the restart input ${source.target} belongs to a ${owner}; expected a task`)
       if (other) throw invalid(`the restart input ${source.target} belongs to ${other} and ${name}; expected one task`)
       if (ownRestartInput !== undefined)
         throw invalid(`${name} has the restart inputs ${names[ownRestartInput]} and ${source.target}; expected one`)
       ownRestartInput = edge.node
-      restartTasks.set(ownRestartInput, name)
+      taskByRestartInput.set(ownRestartInput, name)
     }
   }
   const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
   if (isEdge(result)) sourceOf('the result', result)
-  const unused = nodes.find(({ type }, index) => type === 'restartInput' && !restartTasks.has(index))
+  const unused = nodes.find(({ type }, index) => type === 'restartInput' && !taskByRestartInput.has(index))
   if (unused !== undefined) throw invalid(`the restart input ${unused.target} belongs to no task; pass it to one`)
 }
 

@@ -38,9 +38,12 @@ export function classifyReport(
   claimId: string | null,
 ): 'new' | 'repeated' | 'fenced' {
   if (!isFunctionRun(run) || !isCurrentJob(run, report.jobId)) return 'fenced'
-  const { job, entries } = run.function
-  if (job === undefined)
-    return report.sequence === 1 && report.claimId === claimId && report.entries === entries ? 'new' : 'fenced'
+  const { job, entries: journalLength } = run.function
+  if (job === undefined) {
+    const isFirstReport = report.sequence === 1
+    const isFromCurrentState = report.claimId === claimId && report.entries === journalLength
+    return isFirstReport && isFromCurrentState ? 'new' : 'fenced'
+  }
   if (job.host !== report.host || job.serial !== report.serial) return 'fenced'
   return report.sequence > job.sequence ? 'new' : 'repeated'
 }
@@ -60,7 +63,8 @@ export function recordFunctionReport(ctx: RunContext, report: FunctionReport): s
   const { host, serial, sequence } = report
   const run = asFunctionRun(requireRun(ctx))
   ctx.emit('jobReported', { host, serial, sequence })
-  const completed = recordResults(ctx, report.results, false)
+  const isSuperseded = false
+  const completed = recordResults(ctx, report.results, isSuperseded)
   const refusal = withEffects(ctx, () => recordTurns(ctx, run, report, completed))
   // After a refusal, do not end the job yet. It learns of the refusal from the reply, and ends with a further report
   // that has the refusal as its fault.
@@ -119,7 +123,8 @@ function maybeBlameStep(
   // The step must be where the job believes it to be: 'delivered' if the turn with its failure was committed, and
   // otherwise still 'ready' for delivery. It must also be a step that does work. After a restart, the node may be only
   // a stand-in for a step that has left the state, and a stand-in cannot be retried.
-  const canBeRetried = isActionNode(node) && node.delivery === (isWithdrawn ? 'delivered' : 'ready')
+  const expectedDelivery = isWithdrawn ? 'delivered' : 'ready'
+  const canBeRetried = isActionNode(node) && node.delivery === expectedDelivery
   if (!canBeRetried || run.stop !== undefined) return false
   withEffects(ctx, () => {
     ctx.emit('uncaught', { at: ctx.nowMs, node: node.number, ...(isWithdrawn && { isWithdrawn }) })

@@ -31,7 +31,7 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
   const { round, entries, unwinding } = run.function
   const ready = readyOutcomes(run)
   // The row of a spilled value may not be committed yet, so its outcome waits for the reply to the first report.
-  const unread = ready.findIndex(({ isSpilled, encoded }) => isSpilled && encoded === undefined)
+  const firstNeedingRow = ready.findIndex(({ isSpilled, encoded }) => isSpilled && encoded === undefined)
   return {
     claimId,
     input: roundInputOf(run),
@@ -39,7 +39,7 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
     round,
     cause: roundCauseOf(run),
     entries,
-    ready: unread < 0 ? ready : ready.slice(0, unread),
+    ready: firstNeedingRow < 0 ? ready : ready.slice(0, firstNeedingRow),
     isUnwinding: unwinding !== undefined,
   }
 }

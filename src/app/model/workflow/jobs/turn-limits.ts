@@ -42,9 +42,9 @@ function excessOfSteps(
 ): string | undefined {
   const index = indexOf(run)
   const open = index.total('nodes') - 1 - index.total('delivered')
-  const held = open + steps.length - closes.length - (leaving === undefined ? 0 : 1)
-  if (held <= NODES_MAX) return undefined
-  return `the function would have ${held} open steps and compensations; expected at most ${NODES_MAX}: use ctx.map, or start the steps in batches`
+  const openAfterTurn = open + steps.length - closes.length - (leaving === undefined ? 0 : 1)
+  if (openAfterTurn <= NODES_MAX) return undefined
+  return `the function would have ${openAfterTurn} open steps and compensations; expected at most ${NODES_MAX}: use ctx.map, or start the steps in batches`
 }
 
 function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: NodeState): string | undefined {

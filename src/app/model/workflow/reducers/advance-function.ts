@@ -54,14 +54,14 @@ const ACTIVE_INLINE_MAX = 100
  */
 export function advanceFunction(run: FunctionRun, at: number): void {
   const state = run.function
-  const own = functionNodeOf(run)
-  if (own.status !== 'running') loseJob(run, at)
+  const functionNode = functionNodeOf(run)
+  if (functionNode.status !== 'running') loseJob(run, at)
   advanceSteps(run, at)
   advanceInbox(run, at)
   if (state.phase.name === 'cleanup') maybeEndCleanup(run, at)
   if (state.phase.name === 'closed' && state.unwinding !== undefined) return stop(run, state.unwinding, at)
   if (state.phase.name === 'closed' && !hasRemainingSteps(run)) return endRound(run, at)
-  if (own.status === 'pending' && hasWork(run)) startAction(run, own, at)
+  if (functionNode.status === 'pending' && hasWork(run)) startAction(run, functionNode, at)
   setRunStatus(run, openStatusOf(run), at)
 }
 
@@ -102,9 +102,9 @@ export function closeFunction(run: FunctionRun, at: number): void {
  */
 export function hasRemainingSteps(run: FunctionRun): boolean {
   const index = indexOf(run)
-  const ownNode = isSettled(functionNodeOf(run)) ? 0 : 1
+  const functionItself = isSettled(functionNodeOf(run)) ? 0 : 1
   const notAwaited = run.function.ending?.type === 'returned' ? index.total('independentChildren') : 0
-  return index.total('unsettled') > ownNode + notAwaited
+  return index.total('unsettled') > functionItself + notAwaited
 }
 
 /** Moves on the steps on the *agenda*, which are those that have changed, and then starts the queued inline steps. */
@@ -161,9 +161,9 @@ function holdBackLimitedSteps(run: FunctionRun, at: number): void {
 /** Closes the function before the deadline, if its cleanup has finished or cannot finish. */
 function maybeEndCleanup(run: FunctionRun, at: number): void {
   const { ending, unwinding, refusals } = run.function
-  const own = functionNodeOf(run)
+  const functionNode = functionNodeOf(run)
   // A function that only lacks a host, as during a deploy, gets until the deadline.
-  if (hasFailed(own)) return giveUpCleanup(run, `the function cannot run: ${problemOf(own)}`, at)
+  if (hasFailed(functionNode)) return giveUpCleanup(run, `the function cannot run: ${problemOf(functionNode)}`, at)
   if (unwinding !== undefined && refusals > REFUSALS_MAX)
     return giveUpCleanup(run, `the function asked for over ${REFUSALS_MAX} steps after its cancellation`, at)
   if (ending === undefined || indexOf(run).total('comingOutcomes') > 0) return
@@ -173,12 +173,12 @@ function maybeEndCleanup(run: FunctionRun, at: number): void {
 
 function endRound(run: FunctionRun, at: number): void {
   const state = run.function
-  const own = functionNodeOf(run)
+  const functionNode = functionNodeOf(run)
   delete state.job
   // The next round uses the newest version that this host has. A reducer cannot know that, so
   // effects/function-effects.ts starts the round.
   if (state.ending?.type === 'continued') return
-  if (own.status !== 'completed') setStatus(own, 'completed', at, state.ending)
+  if (functionNode.status !== 'completed') setStatus(functionNode, 'completed', at, state.ending)
   // The function's own node has the result now, so drop this second copy.
   state.ending = { type: 'returned', ...NO_VALUE }
   setRunStatus(run, 'completed', at)

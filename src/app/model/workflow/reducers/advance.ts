@@ -49,7 +49,8 @@ function advanceGraph(run: RunState, at: number): void {
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
   }
   // A graph does not wait for signals that have not come, unless a step or its result needs them.
-  const isOpen = index.total('unsettled') > index.total('optionalSignals') || readiness(run, [run.result]) === 'missing'
+  const hasOpenSteps = index.total('unsettled') > index.total('optionalSignals')
+  const isOpen = hasOpenSteps || readiness(run, [run.result]) === 'missing'
   setRunStatus(run, isOpen ? openStatusOf(run) : 'completed', at)
 }
 

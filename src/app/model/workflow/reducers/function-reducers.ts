@@ -126,12 +126,12 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'n
 function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE
-  const own = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
+  const functionNode = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
   // Job numbers keep rising too, so that a report from the last round cannot pass for one of this round.
-  own.jobNumber = functionNodeOf(run).jobNumber
-  own.asked = { at, after: null, bytes }
+  functionNode.jobNumber = functionNodeOf(run).jobNumber
+  functionNode.asked = { at, after: null, bytes }
   for (const node of functionSteps(run)) removeStep(run, node)
-  run.nodes = { [FUNCTION_NODE]: own }
+  run.nodes = { [FUNCTION_NODE]: functionNode }
   run.version = version
   state.round++
   state.entries = 0

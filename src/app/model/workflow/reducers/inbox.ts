@@ -24,7 +24,7 @@ import { expireWait } from '../steps/wait.js'
  * with steps of its own, so a long backlog of signals would otherwise exceed the limit on open steps.
  */
 const CROWDED_STEPS = 0.9 * NODES_MAX
-const OVERTAKEN = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
+const OVERTAKEN_WARNING = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
 
 interface Match {
   readonly node: WaitNode
@@ -53,9 +53,9 @@ export function advanceInbox(run: FunctionRun, at: number): void {
 
 function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
   const { ready, warnings, newWarnings } = run.function
-  if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN)) return
+  if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN_WARNING)) return
   const outcomes = ready.map((number) => nodeAt(run, number)).filter((node) => !takesSignals(node))
-  if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN)
+  if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN_WARNING)
 }
 
 /**

@@ -70,10 +70,10 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
     if (isActionNode(node) && node.status === 'running') node.isUncertain = true
     removeStep(run, node)
   }
-  for (const redelivery of redeliveries) makeReady(run, redelivery, at)
+  for (const redelivery of redeliveries) queueRedelivery(run, redelivery, at)
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
-  for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
-  for (const number of reopened) resume(nodeAt(run, number), at)
+  for (const node of functionSteps(run)) if (node.delivery === 'abandoned') reopenStep(node, at)
+  for (const number of reopened) reopenStep(nodeAt(run, number), at)
   // The command appends one entry to the journal, which records the withdrawal.
   state.entries++
   // Every turn but the first delivers an outcome, so with nothing to deliver again, the first turn was withdrawn.
@@ -84,9 +84,9 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   // Drop what `ctx.publish` has published since the function last continued as new. The next turn publishes again the
   // values that still hold.
   state.published = state.published.filter(({ round }) => round < state.round)
-  const own = functionNodeOf(run)
-  setStatus(own, 'pending', at, NO_VALUE)
-  Object.assign(own, { failures: 0, losses: 0, execution: own.execution + 1 })
+  const functionNode = functionNodeOf(run)
+  setStatus(functionNode, 'pending', at, NO_VALUE)
+  Object.assign(functionNode, { failures: 0, losses: 0, execution: functionNode.execution + 1 })
   reopen(run, at)
   delete state.returnedAt
   advance(run, at)
@@ -96,7 +96,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
  * Queues an outcome to be delivered again. It stays in the journal, because the state could not hold all of them. A
  * step that has left the state gets a placeholder.
  */
-function makeReady(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
+function queueRedelivery(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
   let node = run.nodes[number]
   if (node === undefined) {
     node = newNode(placeholderSpec(), { name, number, at })
@@ -112,7 +112,7 @@ function makeReady(run: RunState, { name, number, status, entry }: Redelivery, a
 }
 
 /** Reopens a step whose outcome the function has never received, because it returned or closed the step first. */
-function resume(node: NodeState, at: number): void {
+function reopenStep(node: NodeState, at: number): void {
   const { spec, startedAt = at } = node
   touch(node)
   delete node.delivery

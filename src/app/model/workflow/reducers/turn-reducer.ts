@@ -61,13 +61,13 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
  * run that lasts for months would add up unrelated ones.
  */
 function noteProgress(run: FunctionRun): void {
-  const own = functionNodeOf(run)
+  const functionNode = functionNodeOf(run)
   run.function.entries++
   delete run.function.startsOver
-  Object.assign(own, { failures: 0, losses: 0, crashes: 0, error: null })
-  if (own.failure === undefined) return
-  delete own.failure
-  touch(own)
+  Object.assign(functionNode, { failures: 0, losses: 0, crashes: 0, error: null })
+  if (functionNode.failure === undefined) return
+  delete functionNode.failure
+  touch(functionNode)
 }
 
 /**

@@ -109,7 +109,7 @@ export class NodeIndex {
   /** Removes a step from the run of a function, whose steps have no edges. */
   remove(node: NodeState): void {
     const entry = this.#entries.get(node.name)
-    if (entry !== undefined) this.#count(entry, 'delete')
+    if (entry !== undefined) this.#tally(entry, 'delete')
     this.#entries.delete(node.name)
     this.#stale.delete(node)
     this.#agenda.delete(node)
@@ -203,8 +203,8 @@ export class NodeIndex {
     for (let node = this.#stale.pop(); node !== undefined; node = this.#stale.pop()) {
       const before = this.#entries.get(node.name)
       const after = entryOf(node)
-      if (before !== undefined) this.#count(before, 'delete')
-      this.#count(after, 'add')
+      if (before !== undefined) this.#tally(before, 'delete')
+      this.#tally(after, 'add')
       this.#entries.set(node.name, after)
       const wasSettled = before?.isSettled === true
       if (after.isSettled !== wasSettled) this.#tellDependents(after)
@@ -212,7 +212,7 @@ export class NodeIndex {
   }
 
   /** Adds an entry to the groups, totals and timers, or takes it out of them. */
-  #count(entry: Entry, change: 'add' | 'delete'): void {
+  #tally(entry: Entry, change: 'add' | 'delete'): void {
     const { node, groups, amounts } = entry
     const sign = change === 'add' ? 1 : -1
     for (const name of groups) {

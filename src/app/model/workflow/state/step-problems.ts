@@ -30,7 +30,8 @@ function overdueMessage({ name }: ActionNode, host: string): string {
 
 export function noWorkerMessage({ spec }: ActionNode): string {
   // Only the task that runs a version of a workflow function has a label that differs from its id.
-  if (taskLabel(spec.target) !== spec.target)
+  const isWorkflowFunction = taskLabel(spec.target) !== spec.target
+  if (isWorkflowFunction)
     return `no host has the ${taskLabel(spec.target)}; the run continues once a host lists this version of it`
   if (spec.type !== 'task')
     return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`

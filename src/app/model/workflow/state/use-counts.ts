@@ -18,8 +18,8 @@ const HASH_MASK = 0xffff
 export const NO_USES: UseCounts = { generation: 0, recent: [] }
 
 export function ordinalOf({ generation, recent }: UseCounts, name: string): string {
-  const own = hash(name) & HASH_MASK
-  return `${generation}.${recent.filter((each) => each === own).length}`
+  const nameHash = hash(name) & HASH_MASK
+  return `${generation}.${recent.filter((each) => each === nameHash).length}`
 }
 
 export function withUse({ generation, recent }: UseCounts, name: string): UseCounts {

@@ -55,8 +55,8 @@ export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean 
 
 /** Whether the function cannot take a turn until its next attempt, a repair or a deploy. */
 export function isBroken(run: FunctionRun): boolean {
-  const own = functionNodeOf(run)
-  return hasFailed(own) || own.hasNoWorker
+  const functionNode = functionNodeOf(run)
+  return hasFailed(functionNode) || functionNode.hasNoWorker
 }
 
 /** Queues the outcome of a step for the function, if the step has just ended. */
