@@ -3,8 +3,10 @@ import { messageOf } from '../../model/entity/outcome.js'
 import type { AppPorts, HandlerScope } from './ports.js'
 
 /**
- * Calls user code that may be asynchronous: a task, a consumer or an HTTP hook. The watchdog can name it if it blocks,
- * its unhandled rejections go to `scope`, and prototype pollution is undone.
+ * Calls user code that may be asynchronous: a task, a consumer or an HTTP hook. It adds three protections:
+ * - If the code blocks the event loop, the watchdog thread can report it by `scope.description`.
+ * - Promises that it leaves rejected without a handler go to `scope.onUnhandledRejection`.
+ * - Changes to built-in objects such as `Object.prototype` (prototype pollution) are undone.
  *
  * @throws Whatever the handler throws, or HoldfastError `COMMAND_FAILED` if it has changed a built-in object.
  */
@@ -17,10 +19,13 @@ export async function callHandler<T>(
   try {
     // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
     const result = userCode.runHandler(scope, () => Promise.resolve(handler()))
+    // Only the handler's synchronous part has run so far, so a change that is found now is its own, and fails it.
     guard.check()
     return await result
   } finally {
     guard.close()
+    // `exposure` names a built-in that was changed while the handler was in progress. Other handlers run in between, so
+    // the culprit is unknown, and this is only logged.
     if (guard.exposure !== null) {
       const advice = 'look for a key such as __proto__ or constructor in its input, or in that of another handler'
       logger.log('error', `${guard.exposure} was changed, and restored, while ${scope.description} ran; ${advice}`)

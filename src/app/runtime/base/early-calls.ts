@@ -1,6 +1,9 @@
 /**
- * A start that an entity sends is delivered after the entity has replied. Its caller may therefore reach the run first,
- * so a missing run is given some time to appear before it is reported as NOT_FOUND.
+ * Handles a call that reaches a workflow run before the run's start does.
+ *
+ * For example, an entity's command starts a run and replies with its id. The start is a message that is delivered after
+ * the reply, so the client's signal to that run may arrive first. A missing run is therefore given some time to appear
+ * before the call fails with NOT_FOUND.
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
@@ -14,6 +17,7 @@ const WAITING_COMMANDS: readonly string[] = ['signal', 'update', 'cancel', 'term
 
 /** Returns a failure that makes the caller retry, if the call may have overtaken the start of its run. */
 export function earlyCallFailure({ key, listing }: EntityMachine, call: Call, nowMs: number): Failure | null {
+  // `listing` is the run's entry in the index of runs. It is missing, or has the status `ABSENT`, before the start.
   const isAbsent = (listing?.status ?? ABSENT) === ABSENT
   if (!isAbsent || !WAITING_COMMANDS.includes(call.name) || nowMs >= call.issuedAt + START_WAIT_MS) return null
   return unavailable(`the run ${entityName(key)} has not been started`)

@@ -1,4 +1,7 @@
-/** The port through which a worker runs attempts in other processes. */
+/**
+ * The interface through which a worker runs an *attempt* (one call of a task's handler) in a subprocess. There the
+ * attempt can be killed at its time or memory limit, and cannot crash the host.
+ */
 
 import type { TaskDefinition } from '../../model/workflow/api/task.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
@@ -6,8 +9,12 @@ import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 export interface IsolatedAttempt {
   readonly task: TaskDefinition
-  /** Receives the handler's logs and heartbeats. A handler that ignores its signal is killed after a grace period. */
+  /**
+   * Receives the handler's logs and heartbeats. If the handler ignores `context.signal`, it is killed after a grace
+   * period.
+   */
   readonly context: TaskContext
+  /** The idempotency keys of the workflow step that the attempt belongs to. */
   readonly keys: StepKeys
   readonly args: Uint8Array
   readonly traceparent: string | undefined
@@ -17,7 +24,10 @@ export interface IsolatedAttempt {
 
 export interface TaskIsolation {
   readonly cores: number
-  /** Whether jobs that may have crashed their hosts are isolated too, which requires that any task can be. */
+  /**
+   * Whether to isolate *suspects* too: attempts that were repeatedly lost with their hosts, and may be the cause. Any
+   * task can become a suspect, so this requires that a subprocess can load every task.
+   */
   readonly isolatesSuspects: boolean
   /** Settles as the handler does, or rejects once its process has died. */
   run(attempt: IsolatedAttempt): Promise<unknown>

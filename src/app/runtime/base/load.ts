@@ -1,4 +1,7 @@
-/** What a host tells its runner, which decides from it how many hosts the app needs. */
+/**
+ * What a host of a deployed app reports to its runner, the process that has started it. The reports decide how many
+ * hosts the app gets.
+ */
 export interface HostLoad {
   /** The host's name in the app's registry. */
   readonly name: string
@@ -8,8 +11,9 @@ export interface HostLoad {
   readonly idleMs: number
   /** The fraction of the last second in which the event loop was busy. */
   readonly utilization: number
-  /** By task id, the attempts that run on this host, and those in its shards that wait for a slot. Zeros are omitted. */
+  /** By task id, the number of attempts that run on this host. Zeros are omitted. */
   readonly running: Readonly<Record<string, number>>
+  /** By task id, the number of attempts that this host's workflow runs have waiting for a free worker. */
   readonly queued: Readonly<Record<string, number>>
   /** Its open WebSockets, if it has a gateway. */
   readonly sockets?: number

@@ -1,4 +1,14 @@
-/** Reads an entity's log. Its rows change only by being erased, so these functions do not require owning the shard. */
+/**
+ * Reads an entity's log from the store. The log has one *commit* per revision, and some commits also have a *snapshot*
+ * of the state. The *tail* is the newest snapshot with the commits after it, which is all that is needed to load the
+ * entity. An entity that has been stopped because its code hung also has a *suspension* row.
+ *
+ * In key order, the rows are `[shard, id]` for the suspension, and then, newest first, `[shard, id, -revision]` for a
+ * commit and `[shard, id, -revision, 'state']` for its snapshot.
+ *
+ * Commits and snapshots are never rewritten, only deleted (*trimmed*), so reading them does not require owning the
+ * shard.
+ */
 
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -45,6 +55,7 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
     for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
       yield logRowOf(key as RowKey, value, version)
       count++
+      // Appending null gives the smallest key after this one.
       if (count === limit) start = [...(key as RowKey), null]
     }
     if (count < limit) return
@@ -89,8 +100,9 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
 }
 
 /**
- * Like `readTail`, but includes the whole outbox. Overflow rows change, so the outbox is exact only if the entity takes
- * no step meanwhile, as when its owner loads it.
+ * Like `readTail`, but includes all undelivered messages (the outbox). Those that do not fit into a snapshot are in
+ * separate *overflow rows*, which change as messages are delivered. So the result is exact only if the entity commits
+ * nothing meanwhile, as when its owner loads it.
  */
 export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {
   const stored = await readTail(db, entity)
@@ -122,12 +134,14 @@ export async function tailOfRows(entity: EntityKey, rows: AsyncIterable<LogRow>)
       continue
     }
     if (row.rowType === 'commit') commits.push(decodeCommit(row.bytes))
+    // The first commit is the newest, and each further one must have the next lower revision.
     revision ||= row.revision
     if (row.revision !== revision - commits.length + 1) {
       throw new HoldfastError('DATA_LOSS', `the log of ${entityName(entity)} has a gap at commit ${row.revision}`)
     }
     if (row.rowType === 'snapshot') {
       const { timeMs } = commits[0]!
+      // The snapshot already includes the commit that it belongs to, so that commit is not part of the tail.
       const snapshotAt = commits.pop()!.timeMs
       const sizes = { snapshotBytes: row.bytes.length, commitBytes }
       const tail = { snapshot: decode<Snapshot>(row.bytes), commits: commits.reverse(), revision, timeMs, ...sizes }
@@ -136,6 +150,7 @@ export async function tailOfRows(entity: EntityKey, rows: AsyncIterable<LogRow>)
     commitBytes += row.bytes.length
   }
   if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
+  // No snapshot was found. That is valid only if the oldest commit begins a log that starts from an empty state.
   const snapshot = emptySnapshotBefore(commits.at(-1)!)
   if (snapshot === null) throw trimmedError(entity, revision)
   const tail = {

@@ -1,4 +1,11 @@
-/** The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s. */
+/**
+ * The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s.
+ *
+ * A *host* is a process that runs an app's code. Entities are hashed into *shards*, and the host that has claimed a
+ * shard is its *owner*. A workflow *run* is an entity too. A *call* invokes a command of an entity, and a *message* is
+ * a call that another entity has sent. An entity's *revision* counts its commits. A *view* is a read-only function of
+ * its state. A *worker* is the part of a host that executes tasks, each attempt (*job*) in one of its *slots*.
+ */
 
 import { assertNever } from '../../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
@@ -20,7 +27,10 @@ export const HOST_PROTOCOL_VERSION = 5
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
-/** The prefix if that key has no time. Such a call is deduplicated by an idempotency record instead of by the log. */
+/**
+ * The prefix if the idempotency key does not say when it was created. The entity's log covers only a limited time, so
+ * such a call is deduplicated by a separate row, its idempotency record.
+ */
 export const RECORDED_CALL_PREFIX = '///'
 
 /**
@@ -41,11 +51,14 @@ export interface EntityAddress {
 export interface CallsRequest extends EntityAddress {
   readonly op: 'calls'
   readonly calls: readonly Call[]
-  /** Set if the calls are messages: their sender's backlog for this receiver. See `Backpressure`. */
+  /** Set if the calls are messages: the bytes that their sender still has to deliver to this receiver. */
   readonly senderOutboxBytes?: number | undefined
 }
 
-/** Resends or discards a dead letter of the addressed entity. The reply says whether the dead letter existed. */
+/**
+ * Resends or discards a dead letter (a failed message) that the addressed entity has sent. The reply says whether the
+ * dead letter existed.
+ */
 export interface DeadLetterRequest extends EntityAddress, MessagePosition {
   readonly op: 'resend' | 'discard'
 }
@@ -62,7 +75,10 @@ export interface DiscardMessagesRequest extends EntityAddress {
   readonly revision: number
 }
 
-/** See `App.rebuildEntity`. Repeating it gives the same state, as long as the reducers are deterministic. */
+/**
+ * Recomputes an entity's state from its events, for `App.rebuildEntity`. Repeating it gives the same state, as long as
+ * the reducers are deterministic.
+ */
 export interface RebuildRequest extends EntityAddress {
   readonly op: 'rebuild'
   readonly from: number | null
@@ -77,7 +93,10 @@ export interface RestoreRequest extends EntityAddress, RestoreRules {
   readonly dryRun: boolean
 }
 
-/** Names an index. Without a signature, it is the one that has the name in the latest release. */
+/**
+ * Names an index. Releases may declare different indexes under one name, and the signature tells them apart. A null
+ * signature selects the index of the latest release.
+ */
 export interface IndexSelector {
   readonly name: string
   readonly signature: string | null
@@ -112,7 +131,10 @@ export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly visitor?: Visitor
 }
 
-/** A poll gets an empty reply after this long without updates, and a feed is dropped after this long without polls. */
+/**
+ * A poll gets an empty reply after this long without updates. A *feed*, the series of values that a host computes for
+ * all watchers of one view with the same arguments, is dropped after this long without polls.
+ */
 export const LONG_POLL_MS = 10_000
 
 /** A long poll for an entity's events. Because watchers pull, the host queues nothing for one that stops reading. */
@@ -124,9 +146,13 @@ export interface EventsRequest extends EntityAddress {
   readonly isFirst: boolean
 }
 
-/** How long a lease lasts without a renewal. */
+/**
+ * How long a lease lasts without a renewal. A *lease* tells an entity that a user is watching it through a WebSocket.
+ * The HTTP server that holds the socket renews it.
+ */
 export const LEASE_MS = 10_000
 
+/** A user's latest real-time input to the entity, such as a pointer position. */
 export interface LeaseInput {
   readonly value: Uint8Array
   /** The cluster time of the change, which decides between the sockets of one caller. */
@@ -156,22 +182,26 @@ export interface LeasesRequest extends EntityAddress {
 export const VIEW_CURSORS_MAX = 500
 
 /**
- * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. The position
- * in a durable view is a revision.
+ * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. In a view
+ * of the durable state, the position is a revision.
  */
 export type ViewCursor = readonly [
   caller: string | null,
   feed: string | null,
   position: number,
-  /** Null for the app's own code. */
+  /** Describes an HTTP client, for its quotas. Null for the app's own code. */
   visitor: Visitor | null,
 ]
 
 /** A long poll for a process's watchers of one durable or live view. It returns once any of them has a newer value. */
 export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'caller'> {
   readonly op: 'watch'
+  /** Whether the view reads the live state, which changes in memory many times a second, instead of the durable one. */
   readonly isLive: boolean
-  /** The view is a page of the index `view`. `args` has the index's signature and the query, and `id` only picks a host. */
+  /**
+   * Set to watch an index query instead. `view` is then the index's name, `args` has its signature and the query, and
+   * `id` only picks a host.
+   */
   readonly isList?: true
   readonly cursors: readonly ViewCursor[]
 }
@@ -241,20 +271,21 @@ export interface Job extends EntityAddress {
   readonly task: string
   readonly jobId: JobId
   readonly attempt: number
-  /** See `NodeState.deferrals`. */
+  /** How many earlier attempts threw `RetryAfter`, and so do not count toward `maxAttempts`. */
   readonly deferrals?: number
-  /** The job was lost repeatedly, and may be what crashes its hosts. See `Suspects`. */
+  /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one such suspect at a time. */
   readonly isSuspect: boolean
-  /** The job counts toward a rate, so the worker tells the run once the handler has been called. */
+  /** The job counts toward a rate limit, so the worker tells the run once the handler has been called. */
   readonly reportsStart?: true
   /** This suspect need not run alone. */
   readonly mayJoinSuspects?: true
-  /** The job of a workflow function has none. */
+  /** The step's idempotency keys. A job that executes a workflow function, rather than a task, has none. */
   readonly keys?: StepKeys
-  /** See `ValueOwner`. */
+  /** For a child run, the key prefix of its parent's large values. See `ValueOwner`. */
   readonly parentScope?: ValueKey
+  /** Which round of the run this is. Each `continueAsNew` starts another. */
   readonly round?: number
-  /** See `RunState.traceparent`. */
+  /** The W3C trace context of the run. */
   readonly traceparent?: string
   /** The encoded progress of an earlier attempt. */
   readonly progress?: Uint8Array
@@ -400,6 +431,7 @@ export function isLongPoll({ op }: HostRequest): boolean {
   return ['events', 'watch', 'result', 'answer', 'published', 'output'].includes(op)
 }
 
+/** Estimates the encoded size of a request, for batching and memory limits. A character counts as three bytes. */
 export function requestBytes(request: HostRequest): number {
   const bytes = 2 * ITEM_BYTES + 3 * request.id.length
   if (request.op === 'calls') return request.calls.reduce((sum, call) => sum + callBytes(call), bytes)

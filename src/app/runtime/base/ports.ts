@@ -1,3 +1,10 @@
+/**
+ * The *ports* of an app: the interfaces through which it reaches the network, the store, the clock and user code.
+ *
+ * A *host* is a process that runs the app's code. It is either *self-managed* (the user starts it) or *deployed* (a
+ * *runner* process starts it, following a stored *plan* that lists the hosts that the app should have). The *watchdog*
+ * is a thread that kills a host whose event loop is blocked, after recording which user code was running.
+ */
 import type { ClientCore } from '../../../client/core.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { Principal } from '../../../common/access/principal.js'
@@ -49,19 +56,28 @@ export interface HandlerScope {
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
   /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
   readonly keepsCallerContext?: true
-  /** Set for an inline step, which starts with the `AsyncLocalStorage` values of its function. */
+  /**
+   * Set for a step whose code is inline in a workflow function. It starts with that function's `AsyncLocalStorage`
+   * values.
+   */
   readonly asyncContext?: AsyncContext | undefined
   /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
   onUnhandledRejection(error: unknown): void
 }
 
-/** One execution of an entity's handler, which can be failed without suspending the entity. */
+/**
+ * One execution of an entity's handler. If it hangs, this identifies the input to refuse from then on, so that the
+ * entity as a whole need not be stopped.
+ */
 export interface Invocation {
   /** For example `the command add`. */
   readonly handler: string
   /** The encoded arguments, the full name of a timer, or the id of a rejected message. */
   readonly input: Uint8Array | string
-  /** Set for timers and ticks. No client has chosen their input, so if they hang, the release is at fault. */
+  /**
+   * Set for timers and for the periodic ticks of a real-time entity. No client has chosen their input, so if they hang,
+   * the deployed code is at fault.
+   */
   readonly isScheduled?: true
   /** Set if the code will be interrupted before it blocks its host. */
   readonly timeLimit?: TimeLimit | undefined
@@ -118,8 +134,8 @@ export interface AppPorts {
   /** The name that a runner has given this host. Undefined on a self-managed host. */
   readonly hostName?: string | undefined
   /**
-   * Set in tests and development. Workflow functions are then replayed whenever they resume or end, and
-   * become stuck at their first fault.
+   * Set in tests and development, to expose nondeterminism early. Workflow functions are then replayed whenever they
+   * resume or end, and their runs stop for repair at the first fault instead of retrying.
    */
   readonly checksReplay?: boolean | undefined
   /** Undefined on a self-managed host. */

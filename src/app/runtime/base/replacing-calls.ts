@@ -1,4 +1,8 @@
-/** Lets a start that reuses an id wait until the earlier run has ended completely. */
+/**
+ * Makes a start that reuses the id of a workflow run wait until the earlier run has ended completely. Starting replaces
+ * the earlier run's state, so what that run still has to do would be lost. The start waits by failing with UNAVAILABLE,
+ * which its caller retries.
+ */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
 import { decodeArguments } from '../../model/entity/values.js'
@@ -13,14 +17,19 @@ export function isStart({ name }: Call): boolean {
   return name === 'start' || name === 'startChild' || name === 'startOver'
 }
 
-/** Whether a call may replace the run. Its command decides whether it does. */
+/**
+ * Whether the call is a start whose `reuseId` policy lets it replace `run`. The start command makes the final decision.
+ */
 export function mayReplace(run: RunState, call: Call): boolean {
   return isStart(call) && allowsReuse('ifEnded', run) && allowsReuse(policyOf(call), run)
 }
 
 /**
- * Returns a failure that makes the caller retry. Last messages are awaited without a limit. Last steps are not, because
- * they can take hours, during which the sender's later messages would be blocked.
+ * Returns a failure that makes the caller retry, or null if the call can run now.
+ *
+ * If the earlier run has finished, the start waits without a limit until that run's last messages are delivered. If it
+ * is still running its last steps, the start waits for `START_WAIT_MS` at most. Steps can take hours, and a waiting
+ * start blocks the later messages of its sender.
  */
 export function endingRunFailure(machine: EntityMachine, call: Call, nowMs: number): Failure | null {
   const run = isStart(call) ? (machine.state as RunEntityState).run : undefined
@@ -29,7 +38,9 @@ export function endingRunFailure(machine: EntityMachine, call: Call, nowMs: numb
   return mustWait ? unavailable(`the earlier run ${entityName(machine.key)} is still ending`) : null
 }
 
-/** Malformed arguments are left for the command to reject. */
+/**
+ * Returns the `reuseId` policy of a start. Malformed arguments give undefined, and are left for the command to reject.
+ */
 function policyOf({ name, args }: Call): IdReuse | undefined {
   try {
     const values = decodeArguments(args)

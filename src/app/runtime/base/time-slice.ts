@@ -1,6 +1,8 @@
 import type { Clock } from '../../../common/base/ports.js'
 
+/** How long work may go on without a pause. */
 const SLICE_MS = 100
+/** The delay of the timer that ends a slice. It is short, but cannot fire while work keeps the event loop busy. */
 const RENEW_MS = 20
 
 /**
@@ -16,7 +18,8 @@ export class TimeSlice {
   }
 
   /**
-   * Call this before each unit of work. The first call starts a slice, which is reset once the event loop runs timers.
+   * Call this before each unit of work, and put the work off if it returns true. The first call starts a slice. It
+   * returns true once that slice has lasted `SLICE_MS` without the event loop getting to run our timer.
    */
   isUsedUp(): boolean {
     const nowMs = this.#clock.monotonicMs()

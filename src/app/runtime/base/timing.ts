@@ -1,3 +1,4 @@
+/** Helpers for retrying, coalescing and repeating asynchronous work on the injected clock. */
 import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
@@ -30,6 +31,7 @@ export function growingTimeout(attempt: number): { timeout: number } {
   return { timeout: nominalBackoffMs(attempt, { initialMs: 3_000, maxMs: 60_000 }) }
 }
 
+/** `CANCELLED` means that our own store client was closed. `CLOCK_SKEW` passes once the nodes' clocks agree again. */
 function isTransient(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError) || error.code === 'CANCELLED') return false
   return errorCatalogue[error.code].retry !== 'never' || error.code === 'CLOCK_SKEW'

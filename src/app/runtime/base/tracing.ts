@@ -23,7 +23,10 @@ export interface Tracer {
   startSpan(name: string, options: SpanOptions): Span
 }
 
-/** Adds a trace's context. Without one, the object is neither copied nor larger when it is encoded. */
+/**
+ * Returns `carrier` with a `traceparent` field. Without a trace it returns `carrier` itself, which saves a copy, and
+ * the bytes of an undefined field on the wire.
+ */
 export function withTraceparent<T extends object>(carrier: T, traceparent: string | undefined): T {
   return traceparent === undefined ? carrier : { ...carrier, traceparent }
 }

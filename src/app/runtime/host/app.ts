@@ -1,3 +1,13 @@
+/**
+ * Implements `App`, the object that `createApp` returns, and its startup and shutdown.
+ *
+ * Every process with an `App` is a *caller*: it can send requests to entities and workflow runs. A process that lists
+ * definitions is also a *host*: it owns shards (hash partitions of the entities), runs tasks in its worker, and
+ * announces itself with heartbeats in the app's *registry* in the store. The *directory* is a process's cached view of
+ * that registry.
+ *
+ * The functions named `…Of(app)` give other parts of Holdfast access to internals that the public `App` type hides.
+ */
 import { expectNoExtraArguments, expectOptions, ONE_ID } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { type Random, randomBelow } from '../../../common/base/ports.js'
@@ -138,7 +148,7 @@ export function stopHostingOf(app: App): Promise<void> {
   return (app as AppImpl).stopHosting()
 }
 
-/** Returns the component through which the sockets of this process make their callers present. */
+/** Returns the component that tells entities which users are watching them through this process's WebSockets. */
 export function leasesOf(app: App): LeaseRenewer {
   return (app as AppImpl).leases
 }
@@ -158,6 +168,7 @@ export function pauseFollowerOf(app: App): PauseFollower {
   return (app as AppImpl).pause
 }
 
+/** The components that only a host has. */
 interface Hosting {
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
@@ -177,12 +188,14 @@ class AppImpl implements App {
   #hosting: Hosting | null = null
   /** It outlives `#hosting`, because a deployed host reports its load until its last HTTP request has ended. */
   #sampler: LoadSampler | null = null
+  /** Set once the host has given up its shards, or the app has closed. It stops heartbeats and polls. */
   #hasLeft = false
   #isStoreUnreachable = false
   #closed: Promise<void> | null = null
   #hostingStopped: Promise<void> | null = null
 
   constructor(ports: AppPorts, name: string, timeoutMs: number, timeouts: WorkerTimeouts) {
+    // This identifies the process. With a counter appended, it makes call ids unique across processes.
     const prefix = randomName(ports.random, 16)
     let calls = 0
     this.#ports = ports
@@ -237,6 +250,7 @@ class AppImpl implements App {
     if (definitions.size + tasks.size > 0 || ports.assignment !== undefined) {
       await rejectIncompatibleHosts(ports, router.directory.app)
       await registerApp(ports.db, router.directory.app)
+      // From now on, this host's heartbeats and claims fail if the app is deleted, even if it is then created again.
       router.directory.incarnation = await joinIncarnation(ports.db, router.directory.app)
       const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
       const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
@@ -258,7 +272,8 @@ class AppImpl implements App {
     }
     await this.#publish()
     await router.directory.poll()
-    // Ignore a failure: a store that rejects writes may still serve queries.
+    // A host has learned the cluster's time from its heartbeat, whereas a caller needs a write of its own. Ignore a
+    // failure of that write: a store that rejects writes may still serve queries.
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     else await this.#hosting.owner.indexRegistrar.register()
     router.setLocal(this.#hosting?.owner ?? null)
@@ -276,6 +291,7 @@ class AppImpl implements App {
       await registerSchedules(this.#context, ports.logger, ports.generation ?? 0, schedules)
   }
 
+  /** Here and below, `never` satisfies the generic signatures of `App`, which give users the precise types. */
   entity(definition: unknown, id: string, ...extra: unknown[]): never {
     expectNoExtraArguments('app.entity', extra, ONE_ID)
     return new EntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
@@ -427,6 +443,7 @@ class AppImpl implements App {
     await owner.worker.close(this.#workerTimeouts.graceMs)
   }
 
+  /** Gives up all shards, tells the connected processes, and removes this host from the registry. */
   async #leave({ owner, inbound }: Hosting): Promise<void> {
     this.#router.setLocal(null)
     inbound.announce('leaving')
@@ -437,6 +454,7 @@ class AppImpl implements App {
     await this.#router.directory.withdraw(owner.name, LEAVE_MS).catch(() => {})
   }
 
+  /** Writes this host's heartbeat with its current load, and its registration if that is missing. */
   async #publish(): Promise<void> {
     if (this.#hasLeft || this.#hosting === null) return
     const { owner, listener } = this.#hosting
@@ -479,7 +497,7 @@ class AppImpl implements App {
    * delayed heartbeats would make a host look dead while it takes over shards.
    */
   async #heartbeat(): Promise<void> {
-    // This comes first, because a store that rejects the heartbeat may still serve reads.
+    // Check whether the app is paused before writing, because a store that rejects the heartbeat may still serve reads.
     if (this.pause.hasSubscribers) this.pause.refresh().catch((error) => this.#warnOnce(error))
     await this.#publish()
     this.#pollDirectory().catch((error) => this.#warnOnce(error))
@@ -500,6 +518,7 @@ class AppImpl implements App {
     this.close().catch((closeError) => this.#warnOnce(closeError))
   }
 
+  /** Logs only the first error of an outage. The next successful poll ends the outage. */
   #warnOnce(error: unknown): void {
     if (this.#isStoreUnreachable || this.#hasLeft) return
     this.#isStoreUnreachable = true

@@ -6,19 +6,28 @@ import type { LocalHost } from '../routing/router.js'
 import { describeBuild, readIndexStatuses } from '../storage/indexes/status.js'
 
 /**
- * Tells the runner of a canary that the earlier hosts should keep the HTTP traffic, because this host's code reads an index
- * that theirs does not need, and that is not built yet.
+ * Finds the indexes that a newly deployed host has to wait for before it can serve HTTP traffic.
+ *
+ * During a deploy, the first host of the new release (the canary) runs beside the old hosts. If the new code declares
+ * an index that the old code lacks, reads of that index fail until it is built. The canary reports such an *awaited*
+ * index with its load, and the traffic stays with the old hosts meanwhile.
  */
 export class AwaitedIndexes {
   readonly #host: HostServices & LocalHost
-  /** By entity type, what was last found to be missing, or null once its new indexes have been ready. */
+  /**
+   * By entity type, the description of an unbuilt index from the last read. Null means that all new indexes were ready,
+   * and the type is not read again. A type without an entry has not been read yet.
+   */
   readonly #known = new Map<string, string | null>()
 
   constructor(host: HostServices & LocalHost) {
     this.#host = host
   }
 
-  /** Describes an awaited index as of the previous call, and reads the progress for the next one. */
+  /**
+   * Describes an awaited index, or returns undefined if there is none. It answers from the last read of the store, and
+   * starts another read for the next call.
+   */
   sample(): string | undefined {
     const [first] = this.#awaitedTypes()
     if (first === undefined) return undefined
@@ -44,7 +53,12 @@ export class AwaitedIndexes {
     )
   }
 
-  /** Hosts of a lower version cannot build their shards, so waiting beside them would never end. */
+  /**
+   * Returns the signatures (the identities of the declarations) of this host's indexes that some live host lacks.
+   *
+   * It returns none while a host runs another version of the type. A host of a lower version cannot build the index for
+   * its shards, so waiting while it runs would never end.
+   */
   #newSignatures({ type, schemaVersion, indexes }: EntityDefinition): string[] {
     const hosts = [...this.#host.router.directory.hosts.values()]
     const hosted = hosts.flatMap(({ entityTypes }) => entityTypes.filter((each) => each.type === type))

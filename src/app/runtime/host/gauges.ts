@@ -45,6 +45,7 @@ export class HostGauges implements GaugeSource {
     for (const [task, count] of Object.entries(dispatcher.queued)) yield ['tasks_queued', count, task]
   }
 
+  /** Reads the gauges that need the store. Samples with the same name and label are added up later. */
   async readStored(): Promise<Sample<StoredGauge>[]> {
     const owner = this.#owner
     const { router, ports } = owner
@@ -57,7 +58,9 @@ export class HostGauges implements GaugeSource {
         const reads = shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(shard))
         samples.push(...(await Promise.all(reads)).flat())
       }
-      // Lag matters most when no host runs the consumer. A host of its source reports it then.
+      // Only a consumer has a `source`, the entity type whose events it reads. One host reports for the whole consumer:
+      // that of its shard 0. Lag matters most when no host runs the consumer, so the host of the source's shard 0
+      // reports it then.
       if (row.source === undefined || (router.hostOf(type, 0) ?? router.hostOf(row.source, 0)) !== owner) continue
       const { lag, missed, deadLetters } = await readConsumer(ports.db, stored)
       samples.push(
@@ -81,7 +84,10 @@ export class HostGauges implements GaugeSource {
     return [suspended, ['runs_running', running, type], ['runs_stuck', stuck, type]]
   }
 
-  /** Nearly all keys that are in use are in memory, so few have to be read. */
+  /**
+   * Counts the holders and waiters of concurrency and rate limits. Each key of a limit is one limiter entity. Nearly
+   * all that are in use are in memory, so few have to be read from the store.
+   */
   async #readLimits(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
     const { ports, shards } = this.#owner
     const owned = [...shards].find(({ key }) => key[1] === shard[1] && key[2] === shard[2])

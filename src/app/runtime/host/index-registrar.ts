@@ -18,7 +18,15 @@ import type { LocalHost } from '../routing/router.js'
 import { purgeDropped, updateCatalog } from '../storage/indexes/catalog.js'
 import type { StoredIndex } from '../storage/indexes/read.js'
 
-/** Keeps the registry's catalogs of indexes in line with the code that the app's hosts run. */
+/**
+ * Keeps the stored list of each entity type's indexes (its *catalog*) in line with the code that the app's hosts run.
+ *
+ * An index is identified by its *signature*, which is derived from its declaration. A catalog also records the current
+ * *release* (the version and signatures of the host that started last) and the one before it. An index is *dropped*
+ * from the catalog once neither of these releases nor any live host declares it. Its rows are *purged* afterwards.
+ *
+ * Every host runs this. The `with…` functions return the same catalog object if they change nothing.
+ */
 export class IndexRegistrar {
   readonly #host: HostServices & LocalHost
   /** The types whose catalogs are being updated or purged. */
@@ -33,7 +41,10 @@ export class IndexRegistrar {
     return this.#busyTypes.size > 0
   }
 
-  /** Records this host's release and its indexes. The host must be in the registry, so that no other drops them. */
+  /**
+   * Records this host's release and its indexes. Call it after the host's first heartbeat, because other hosts keep an
+   * index only while they can see who uses it.
+   */
   async register(): Promise<void> {
     const { definitions, router } = this.#host
     for (const definition of definitions.values()) {
@@ -73,6 +84,7 @@ export class IndexRegistrar {
     })
   }
 
+  /** Takes at most one step: corrects the list of indexes, or else the current release, or else purges dropped rows. */
   async #maintain(definition: EntityDefinition, catalog: IndexCatalog): Promise<void> {
     const { router, ports, name } = this.#host
     const { type, shards } = definition
@@ -80,13 +92,15 @@ export class IndexRegistrar {
     if (!router.directory.hosts.has(name)) return
     if (this.#reconciled(definition, catalog) !== catalog)
       return this.#update(definition, (latest) => this.#reconciled(definition, latest))
-    // The last host to start may have been a canary that is gone again.
+    // No live host runs the current release, for example after a failed deploy. Make ours the current one, unless
+    // another host has changed the catalog meanwhile.
     if (!this.#isRunning(type, catalog.current)) {
       const release = this.#releaseOf(definition)
       return this.#update(definition, (latest) =>
         isEqualValue(latest, catalog) ? withRelease(latest, release) : latest,
       )
     }
+    // One host is enough for purging, so it is left to the host of shard 0.
     if (catalog.dropped.length === 0 || router.hostOf(type, 0) !== this.#host) return
     await purgeDropped(ports.db, { app: router.directory.app, type, shards }, catalog)
     await router.directory.refresh()
@@ -103,11 +117,13 @@ export class IndexRegistrar {
   #isRunning(type: string, release: IndexRelease): boolean {
     return [...this.#host.router.directory.hosts.values()].some(({ entityTypes, planned }) => {
       const { schemaVersion, indexes = [] } = entityTypes.find((each) => each.type === type) ?? {}
+      // Only a deployed host has a generation, which counts the deploys. Other hosts match any generation.
       const generation = planned?.generation ?? release.generation
       return isEqualValue(release, { generation, schemaVersion, signatures: indexes.toSorted() })
     })
   }
 
+  /** Returns the catalog without the unused indexes, and with all that this host declares. */
   #reconciled({ type, indexes, schemaVersion }: EntityDefinition, catalog: IndexCatalog): IndexCatalog {
     return withDeclared(withoutUnused(catalog, this.#hostedSignatures(type)), indexes, schemaVersion)
   }

@@ -24,7 +24,10 @@ export class IndexService {
   requestsServed = 0
   readonly #host: HostServices
   readonly #registrar: IndexRegistrar
-  /** It counts by type, so that the readers of an unavailable range do not keep out those of other types. */
+  /**
+   * The number of running requests by entity type. With one shared limit, requests that hang because one type's data is
+   * unavailable would keep out the requests for all other types.
+   */
   readonly #inFlight = new Map<string, number>()
 
   constructor(host: HostServices, registrar: IndexRegistrar) {
@@ -51,7 +54,8 @@ export class IndexService {
     const { action, type, args } = request
     const { db } = this.#host.ports
     const { directory } = this.#host.router
-    // A read needs no fresh registry, because it checks its index at its own version.
+    // `page` and `count` can use the cached list of indexes: they verify in the store that the index is complete at the
+    // version that they read. The other actions need the latest list.
     if (action !== 'page' && action !== 'count') await directory.refresh()
     const stored = await resolveIndex(directory, type, request)
     const query = decodeArguments(args)[0] as AnyQuery

@@ -2,12 +2,18 @@ import type { HostLoad } from '../base/load.js'
 import { AwaitedIndexes } from './awaited-indexes.js'
 import type { ShardOwner } from './owner.js'
 
-/** Measures a host's load. It compares counters between samples, so that a request costs no reading of the clock. */
+/**
+ * Measures a host's load for its runner, the process that starts and stops the hosts of a deployed app. To find out how
+ * long the host has been idle, it compares request counters between samples. A request therefore need not read the
+ * clock.
+ */
 export class LoadSampler {
   readonly #owner: ShardOwner
   readonly #awaitedIndexes: AwaitedIndexes
   readonly #openedMs: number
+  /** The total number of requests and jobs at the last sample, or null before the first sample. */
   #activity: number | null = null
+  /** The monotonic time of the last sample that found the host busy. */
   #activeMs = 0
 
   constructor(owner: ShardOwner) {
@@ -47,6 +53,7 @@ export class LoadSampler {
   /** Whether this host owns only shards that no other host can take. */
   hasHandedOver(): boolean {
     const { shards, router } = this.#owner
+    // A stopping host ranks below all others, so it comes first only for a shard that has no other candidate.
     return [...shards].every(({ key: [, type, index] }) => router.ranking(type, index)[0] === this.#owner)
   }
 }

@@ -32,8 +32,11 @@ import { ListService } from './lists/list-service.js'
 
 /** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
 const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
+/** The backoff starts over if a shard's last loss was longer ago than this. */
 const LOSS_REMEMBERED_MS = 10_000
+/** How often the shards in `#unchecked` are checked. */
 const CHECK_RETRY_MS = 500
+/** The number of shards that are checked at once. */
 const CHECK_READS_MAX = 256
 
 /** This host's bookkeeping for one shard of a hosted type, whether or not it owns the shard. */
@@ -41,7 +44,7 @@ interface ShardSlot {
   readonly definition: EntityDefinition
   readonly key: ShardKey
   shard: Shard | null
-  /** The handover in progress, which precedes the claim. */
+  /** Set while the previous owner is being asked to release the shard, before this host claims it. */
   incoming: IncomingHandover | null
   /**
    * The number of claims lost in a row. `lostMs` is the time of the last loss, and `claimableMs` the end of the
@@ -50,13 +53,21 @@ interface ShardSlot {
   losses: number
   lostMs: number
   claimableMs: number
-  /** The shard record's sequence number when the shard was last found to have no work due in this period. */
+  /**
+   * The shard record's sequence number when the shard was last found to have no work due. Every write to the shard
+   * raises that number, so the search need not be repeated while it is the same. `#nextPeriod` resets this.
+   */
   idleAtSequence: number | null
 }
 
 /**
- * Manages the shards that this host owns. It claims a shard lazily, when a request arrives or work becomes due, and
- * releases it when the router assigns the shard to another host.
+ * Manages the shards that this host owns, and holds the services that they share. A *shard* is a hash partition of an
+ * entity type. The router *assigns* each shard to a host, which is only a hint. A host becomes the owner by *claiming*
+ * the shard: it writes its claim id into the *shard record* in the store, after which the writes of the former owner
+ * fail with `FencedError`.
+ *
+ * Shards are claimed lazily, when a request arrives or `#check` finds work that is due. They are released when the
+ * router assigns them to another host.
  */
 export class ShardOwner implements LocalHost, ShardHost {
   readonly name: string
@@ -145,7 +156,9 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   serve(request: HostRequest, shard: number, respond: Respond): void {
-    // A stale query needs no store. A report runs no code of the app, and a draining worker waits until it is recorded.
+    // A deployed host holds a lease while it has recently confirmed that it has not been replaced. Two requests are
+    // served without one. A stale query needs no store. A worker's report of a task's outcome runs no code of the app,
+    // and a stopping worker waits until it is recorded.
     const needsLease = request.op !== 'report' && !('isStale' in request && request.isStale)
     if (needsLease && this.ports.assignment?.hasLease() === false)
       return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
@@ -170,6 +183,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
 
+  /** A driver does the background work of a built-in kind of entity, such as dispatching the tasks of workflow runs. */
   createDriver(shard: Shard): ShardDriver<Activation> | null {
     const { category } = shard.definition
     if (category === 'entity' || category === 'scheduler') return null
@@ -177,6 +191,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
 
+  /** Called when a claim has ended. `error` is null if the shard was released in an orderly way. */
   onEnded(shard: Shard, error: unknown): void {
     const { clock, logger, random } = this.ports
     const [, type, index] = shard.key
@@ -196,7 +211,9 @@ export class ShardOwner implements LocalHost, ShardHost {
     slot.lostMs = nowMs
     slot.claimableMs = nowMs + backoffMs(random, slot.losses, CLAIM_BACKOFF)
     slot.losses++
-    // If two hosts cannot reach each other, only the top-ranked one reclaims the shard just to fire its timers.
+    // A check may claim the shard again. Two hosts that cannot reach each other both consider the shard theirs, and
+    // would keep taking it from each other just to fire its timers. So after losing it, only the top-ranked host
+    // checks.
     if (!(error instanceof FencedError) || this.router.ranking(type, index)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
   }
@@ -219,6 +236,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     cancel()
   }
 
+  /** Returns what can take the shard's requests: the shard, or the handover that ends with claiming it. */
   #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {
     if (slot.shard !== null) return slot.shard
     slot.incoming ??= new IncomingHandover(this, slot.key, () => {
@@ -233,18 +251,25 @@ export class ShardOwner implements LocalHost, ShardHost {
     return slot.incoming
   }
 
-  /** A claim is paused or not for its whole life. The next one finds all pending work, as after any change of owner. */
+  /**
+   * Releases all shards when an operator pauses or resumes the app, because a `Shard` never switches between the two
+   * modes. The next claim finds all pending work, as after any change of owner.
+   */
   #onPauseChanged(): void {
     for (const shard of [...this.shards]) shard.release()
     this.onPlacementChanged()
   }
 
+  /** Whether the shard is assigned to another host, and that host is reachable. */
   #hasSuccessor({ key }: Shard): boolean {
     const host = this.router.hostOf(key[1], key[2])
     return host instanceof HostLink && host.state === 'up'
   }
 
-  /** A blocked build counts too, because this host may have the code that ends it. */
+  /**
+   * Whether the shard's indexes need building or updating. A build that is blocked by an error counts too, because this
+   * host may have the code that fixes it.
+   */
   #hasIndexWork({ definition }: ShardSlot, record: ShardRecord | undefined): boolean {
     const catalog = this.router.directory.indexes.get(definition.type)
     if (catalog === undefined) return false
@@ -259,6 +284,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     void this.#checkShards()
   })
 
+  /** Timers are loaded from the store one period ahead. This loads the next period's, and checks all shards again. */
   #nextPeriod(): void {
     for (const slots of this.#slots.values()) for (const slot of slots) slot.idleAtSequence = null
     for (const shard of this.shards) if (shard.phase === 'owned') shard.scheduleFromTimerIndex()
@@ -283,8 +309,11 @@ export class ShardOwner implements LocalHost, ShardHost {
     const isMine = () => this.router.hostOf(type, index) === this
     // Drivers have work even without calls or timers: a consumer's always, and the others' once they have entities.
     const { category } = slot.definition
+    // Built-in entities have work even without calls or timers. A consumer always has. A limiter's shard has once it
+    // has been claimed before, and a workflow's shard once its record counts runs.
     const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
-    // A new owner may have the code that ends a failure, and finds that out by trying.
+    // `failures` counts entities that cannot make progress: this host may have the code that fixes them, and finds out
+    // by trying. `frozenRuns` is left by a restore, and has to be cleaned up by an owner.
     const hasWork =
       isDriven || record?.failures !== undefined || record?.frozenRuns !== undefined || this.#hasIndexWork(slot, record)
     if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
@@ -298,6 +327,7 @@ export class ShardOwner implements LocalHost, ShardHost {
       return void this.#unchecked.add(slot)
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
+    // Claim the shard if at least one timer or message is due soon, or else if it has expired data to clean up.
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
     if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return void (isMine() && this.#ensureClaimed(slot))

@@ -1,3 +1,12 @@
+/**
+ * Registers entity types when a host starts. The store has one `EntityTypeRow` per type, which describes the code that
+ * has written its entities. Comparing the host's code with that row catches changes that would break stored data, such
+ * as another shard count, or a new state field without a migration.
+ *
+ * A row lists the type's *members* as strings: `field total`, `event added`, `timer expire`, `option presence`, `live
+ * field score`. A live field belongs to the *live state*, an optional second state that changes in memory many times a
+ * second, and is stored only in checkpoints.
+ */
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isConsumer } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
@@ -16,8 +25,10 @@ import { ensureSalt, withSalt } from './salt.js'
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
- * `retentionHold`, or one of its migrations or state fields is new. Returns the definition to host, which has the row's
- * backfills.
+ * `retentionHold`, or one of its migrations or state fields is new.
+ *
+ * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, and the
+ * *backfills*, which are the fields that `holdfast dev` has added to stored states in place of a migration.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
  * or if its entities lack a state field that was added without a new version and a migration.
@@ -34,7 +45,9 @@ export async function registerEntityType(
     ports.db.getEntry<EntityTypeRow>(key),
     category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
   ])
+  // A deleted consumer may have had this name. Its remaining rows must not become those of the new type.
   if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
+  // An unregistered type counts as version 0, so it passes the comparisons below, and its row is written.
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
   if (stored.category !== category || stored.source !== current.source) {
     const what = (row: EntityTypeRow) => (row.source === undefined ? row.category : `${row.category} of ${row.source}`)
@@ -61,6 +74,7 @@ export async function registerEntityType(
   if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
   if (isConsumer(definition) && entry !== undefined) await expectSameOrigin(ports.db, app, definition)
+  // A consumer's source is the entity type whose events it reads. It is registered even if no host runs it yet.
   const source = isConsumer(definition) && { source: await registerEntityType(ports, app, definition.source) }
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
@@ -80,6 +94,7 @@ export async function registerEntityType(
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
   }
+  // A new consumer that skips earlier events needs its start offsets (origins) before any host can see its row.
   if (entry === undefined && isConsumer(definition) && definition.from !== 'earliest')
     await writeOrigins(ports.db, app, definition)
   try {
@@ -92,13 +107,14 @@ export async function registerEntityType(
     return hosted
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    // The row has changed since we read it, or a consumer of this name was deleted meanwhile. Compare again.
     return registerEntityType(ports, app, definition)
   }
 }
 
 /**
- * Lists the members that stored entities may not be ready for. A live state gets its new fields by itself, so these count
- * only if one may have been renamed.
+ * Lists the members of `next` that `stored` lacks, including nested state fields. A live state gets its new fields
+ * automatically, so a new live field counts only if another has disappeared, which suggests a rename.
  */
 export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[] {
   const isLiveField = (member: string) => member.startsWith('live field ')
@@ -168,7 +184,10 @@ export async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEnti
   return false
 }
 
-/** Also records the initial state, because no reducer of this host has run yet. */
+/**
+ * Finds the members of an entity type. The state's fields come from calling `initialState` with a made-up id. That
+ * state is also passed to `recordInitialState`, which has to see it before any reducer of this host has run.
+ */
 function membersOf({
   initialState,
   events,
@@ -195,13 +214,13 @@ function fieldsOf(state: unknown): string[] {
   return namesOf(state as Record<string, unknown>)
 }
 
-/** Returns the fields that a tick of this code expects in a checkpoint. */
+/** Returns the top-level fields of this code's initial live state. */
 function liveFieldsOf(live: EntityDefinition['live'], durableState: unknown): string[] {
   if (live === undefined) return []
   const create = () => expectSynchronous('initialState', live.initialState(cloneValue(durableState)))
   try {
     const [first, second] = [create(), create()]
-    // Indexes and random ids are not fields.
+    // Array indexes are not fields. Nor are keys that differ between two calls, such as random ids.
     return Array.isArray(first) ? [] : fieldsOf(first).filter((name) => fieldsOf(second).includes(name))
   } catch {
     // It may need an entity that has been set up. The fields are then not compared.

@@ -1,3 +1,7 @@
+/**
+ * A workflow's *salt* is a secret random text that goes into the generated values of its runs, such as `ctx.uuid()`.
+ * The first host of the workflow stores it, and it never changes.
+ */
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { keys } from '../../model/entity/rows.js'
@@ -10,8 +14,8 @@ export function withSalt(workflow: EntityDefinition, salt: string): WorkflowDefi
 }
 
 /**
- * Returns the salt of a workflow, which its first host draws. Whoever knows it can predict `ctx.uuid()`, so it is not part
- * of the registry, which every caller reads.
+ * Returns the salt of a workflow, and creates it if there is none yet. Whoever knows it can predict `ctx.uuid()`, so it
+ * is not stored with the workflow's registration, which every caller reads.
  */
 export async function ensureSalt(
   ports: Pick<AppPorts, 'db' | 'random'>,
@@ -29,6 +33,7 @@ export async function ensureSalt(
     return salt
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    // Another host has stored its salt first, so read that one.
     return ensureSalt(ports, app, workflow)
   }
 }

@@ -26,11 +26,18 @@ export type Serve = (request: HostRequest, minVersion: number | 'owned', respond
 
 interface AdmittedRequest {
   readonly request: HostRequest
+  /** The peer has the `host` permission for the whole app. */
   readonly isTrusted: boolean
   readonly isAudited: boolean
 }
 
-/** Authorizes and audits the requests on one inbound connection. The hosts of an app trust each other. */
+/**
+ * Authorizes and audits the requests on one authenticated connection to a host.
+ *
+ * Each request needs permissions (*verbs*) on its entity type: `call`, `view`, `inspect`, `repair` or `host`. A peer
+ * with the `host` permission is another host of the app, and is trusted. The requests of all other peers lose the
+ * fields that only a host may set.
+ */
 export class CallerGuard {
   readonly #principal: Principal
   readonly #directory: Directory
@@ -46,6 +53,7 @@ export class CallerGuard {
   check(envelope: ReceivedEnvelope): void {
     const [name] = envelope
     if (!this.#principal.isValid()) throw new Error("the caller's credentials are no longer valid")
+    // The last element of `hello` is the sender's host name, which is null for a mere caller.
     const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
     if (isHostOnly) this.#principal.requireApp('host', this.#directory.app)
   }
@@ -63,7 +71,8 @@ export class CallerGuard {
       return respond(failureOf(error))
     }
     const { request, isTrusted, isAudited } = admitted
-    // Ignore `minVersion` from untrusted callers. A forged high version would stop every host from serving the shard.
+    // `minVersion` is the lowest version of the entity type's code that may serve the request. For an untrusted caller,
+    // use 1, which allows any. A forged high version would stop every host from serving the shard.
     serve(request, isTrusted ? minVersion : 1, (reply) => {
       if (isAudited) this.#audit(request, reply)
       respond(isLongPoll(request) ? this.#recheckPermissions(request, reply) : reply)
@@ -93,8 +102,9 @@ export class CallerGuard {
   }
 
   /**
-   * Makes a call from an untrusted user safe. The id is scoped to the user, who therefore can neither read other users'
-   * outcomes nor suppress their calls as duplicates. `createsEntity` is dropped, because it skips the load.
+   * Makes a call from an untrusted user safe, by copying only the allowed fields. The user's name is added to the
+   * call's id, so the user can neither read other users' outcomes nor suppress their calls as duplicates.
+   * `createsEntity` is dropped, because it makes the host assume that the entity is new, without reading the store.
    */
   #sanitizeCall({ id, issuedAt, name, caller, args, traceparent, visitor, expectedRun }: Call): Call {
     const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
@@ -165,7 +175,14 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
   }
 }
 
+/**
+ * Returns the permission that one call needs. What only the runtime sends needs `host`: messages between entities, and
+ * the internal commands of limiters and the scheduler. An entity's commands, and starting, signalling or updating a
+ * run, need `call`. All other commands are operators' tools, and need `repair`.
+ */
 function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
+  // A caller with a slash is an entity, `type/id`. The exception is `INTERNAL_CALLER`, under which the SDK itself calls
+  // built-in types. Toward a user's entity, even that name counts as a message.
   const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
   if (isMessage || category === 'limiter' || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name)))
     return 'host'
@@ -175,7 +192,8 @@ function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
 }
 
 /**
- * Strips the graph from a start call, so the host builds it. A user's own graph could run any task with any arguments.
+ * Removes the graph (the run's steps and their arguments) from a start call, so that the host builds it from its own
+ * code. With a graph of their own, a user could run any task with any arguments.
  */
 function withoutGraph(call: Call): Call {
   if (call.name !== 'start') return call

@@ -17,7 +17,8 @@ interface ChannelEvents {
 }
 
 /**
- * Sends and receives envelopes on a connection. Envelopes sent in the same event loop tick are batched into a frame.
+ * Sends and receives *envelopes*, the messages of the host protocol, on one connection. Envelopes that are sent in the
+ * same event loop tick are batched into one frame.
  */
 export class Channel implements HostConnectionEvents {
   /**
@@ -52,9 +53,12 @@ export class Channel implements HostConnectionEvents {
   }
 
   /**
-   * Sends an envelope preceded by the highest store version that this host has seen. Whatever the peer writes afterward
-   * gets a higher version, regardless of clock skew between nodes. So a backup never contains a message that was
-   * delivered but not sent, or settled but not delivered.
+   * Sends an envelope preceded by the highest store version (a timestamp) that this host has seen. Whatever the peer
+   * writes afterward gets a higher version, regardless of clock skew between nodes.
+   *
+   * This keeps backups consistent, since a backup has all writes up to one version. If it has the receiver's commit of
+   * a message between entities, it also has the commit that sent the message. If it has the sender's note that the
+   * message was delivered, it also has the receiver's commit.
    */
   sendCausally(envelope: Envelope, bytes: number): void {
     const { seen } = this.#ports.versions

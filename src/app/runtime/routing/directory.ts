@@ -11,6 +11,7 @@ import type { Incarnation } from './incarnation.js'
 import { PauseFollower } from './pause-follower.js'
 import { hostsOfCluster, type Registry, readRegistry, registryChange } from './registry.js'
 
+/** The number of recent samples from which the cluster's time is estimated. */
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
 /** While no host writes heartbeats, a caller samples the time this often, so that its estimate does not drift. */
@@ -30,19 +31,27 @@ export async function readAppRegistry(db: Holdfast, app: string) {
 }
 
 /**
- * This process's view of an app's registry, and its estimate of the cluster's time. On a host it also writes the
- * heartbeats. Time comes from the store versions of heartbeats, so nothing depends on this machine's wall clock.
+ * This process's view of an app's *registry*, the stored list of its hosts, entity types and indexes. On a host, it
+ * also writes the host's registration and heartbeats. A process that is not a host is called a caller.
+ *
+ * It also estimates the cluster's time. Every store version contains the time of its write, so each heartbeat that is
+ * written or read gives a sample. Nothing depends on this machine's wall clock.
  */
 export class Directory {
   readonly app: string
   readonly pause: PauseFollower
-  /** The name under which this process has published itself. */
+  /** The name under which this process has registered as a host, or null for a caller. */
   self: string | null = null
-  /** Null unless this process is a host. */
+  /**
+   * Identifies the app as it existed when this host started, as opposed to a later app of that name. Null for a caller.
+   */
   incarnation: Incarnation | null = null
   /** The hosts that are alive. */
   hosts: Registry['hosts'] = new Map()
-  /** The hosts that run tasks or consumers. Each stays listed for its liveness timeout after it has left `hosts`. */
+  /**
+   * The hosts that run tasks or consumers. A silent host may still be running its tasks, so it stays here for its
+   * liveness timeout after it has left `hosts`.
+   */
   workers: Registry['hosts'] = new Map()
   entityTypes: Registry['entityTypes'] = new Map()
   indexes: Registry['indexes'] = new Map()
@@ -54,6 +63,7 @@ export class Directory {
   /** Recent samples of cluster time minus monotonic time. Latency makes each too low, so the maximum is used. */
   readonly #offsetsMs: number[] = []
   #offsetMs = 0
+  /** The latest cluster time that any sample has shown. */
   #newestMs = 0
   /** The monotonic time of the last sample, or of the last attempt to take one. */
   #sampledMs = Number.POSITIVE_INFINITY
@@ -63,6 +73,7 @@ export class Directory {
   #cluster: string | null = null
   #hasWithdrawn = false
   #polls = 0
+  /** The cluster time of this host's last heartbeat. It starts as infinity, so that the first one shows no gap. */
   #publishedMs = Number.POSITIVE_INFINITY
   #isClockSkewed = false
 
@@ -89,6 +100,7 @@ export class Directory {
    * running.
    */
   async syncTime(): Promise<void> {
+    // No host has the empty name, so the check passes. The batch changes nothing, but is given a version.
     const { version } = await this.#ports.db.batch([{ check: keys.hosts(this.app, ''), ifAbsent: true }])
     this.#sampleTime(versionMs(version as Version))
   }
@@ -110,7 +122,7 @@ export class Directory {
     if (this.#hasWithdrawn) return
     this.self = name
     this.#cluster ??= await clusterIdOf(this.#ports.db)
-    // A deployed host that was paused may have been replaced meanwhile.
+    // A deployed host whose process was frozen may have been replaced meanwhile, and must not register again then.
     if (this.#registeredAt === null && (await this.#ports.assignment?.isPlanned()) === false) return
     if (this.#hasWithdrawn) return
     const key = keys.hosts(this.app, name)
@@ -125,6 +137,7 @@ export class Directory {
       this.#onPublished(name, versionMs(version as Version))
     } catch (error) {
       if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+      // Either the app was deleted, and this throws, or another host has expired our row, and we register again.
       await this.incarnation?.expectCurrent()
       this.#registeredAt = null
       await this.publish(name, row, heartbeat)
@@ -142,7 +155,8 @@ export class Directory {
       })
     } catch (error) {
       if ((error as HoldfastError).code !== 'DISK_FULL') throw error
-      // A full store accepts only deletes. While the marker is missing, every refresh scans the registry.
+      // A full store accepts only deletes, so we cannot rewrite the marker row that announces changes of the registry.
+      // Deleting it works too: while it is missing, every refresh scans the registry.
       for (const key of [...rows, keys.registryChanged(this.app)]) await db.delete(key, { timeout })
     }
   }
@@ -197,6 +211,7 @@ export class Directory {
     const { db } = this.#ports
     this.#cluster ??= await clusterIdOf(db)
     const before = this.#registry
+    // Every change of the registry rewrites one marker row, so the scan is needed only if that row has a new version.
     const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
     if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
     const { hosts, entityTypes, version } = this.#registry

@@ -9,7 +9,10 @@ import { type RegisteredHost, registryChange } from './registry.js'
 export const HEARTBEAT_MS = 1_000
 /** A host expires if it has written no heartbeat for this long. */
 export const HOST_EXPIRY_MS = 3_000
-/** The rows of an expired host stay this long beyond its liveness timeout, so that operators can see it. */
+/**
+ * The rows of an expired host are kept while its tasks may still be running (its liveness timeout), and then for this
+ * long, so that operators can see it.
+ */
 const DELETED_AFTER_MS = 60_000
 /** Each host has two monitors, because one of them may have a slow connection to the store. */
 const MONITORED_HOSTS = 2
@@ -17,8 +20,9 @@ const MONITORED_HOSTS = 2
 type NamedHost = readonly [name: string, row: RegisteredHost]
 
 /**
- * Finds hosts whose heartbeats have stopped, and marks them as expired in the registry. The live hosts form a ring by
- * name, in which each monitors its successors. So the number of reads per host is constant while nothing fails.
+ * Finds hosts whose heartbeats have stopped, and marks them as *expired* by setting `silentSinceMs` in their rows of
+ * the app's registry. Every host runs this. The live hosts form a ring by name, in which each *monitors* (reads the
+ * heartbeats of) the next two. So the number of reads per host is constant while nothing fails.
  */
 export class FailureDetector {
   readonly #db: Holdfast
@@ -34,6 +38,7 @@ export class FailureDetector {
   }
 
   onOwnHeartbeat(ms: number): void {
+    // A gap counts if it came within one heartbeat of expiring this host.
     if (ms - this.#heartbeatMs > HOST_EXPIRY_MS - HEARTBEAT_MS) this.#steadySinceMs = ms
     this.#heartbeatMs = ms
   }
@@ -42,6 +47,7 @@ export class FailureDetector {
   async check(self: string, hosts: ReadonlyMap<string, RegisteredHost>): Promise<boolean> {
     const ring = [...[...hosts].filter(([name]) => name > self), ...[...hosts].filter(([name]) => name < self)]
     const live = ring.filter(([, { silentSinceMs }]) => silentSinceMs === null)
+    // Each host deletes the expired hosts between itself and the next live one, so that only one host tries.
     const expiredSuccessors = live.length === 0 ? ring : ring.slice(0, ring.indexOf(live[0]!))
     const changes = [...(await this.#expirations(live)), ...this.#deletions(expiredSuccessors)]
     return (await Promise.all(changes.map((change) => this.#tryChange(change)))).includes(true)
@@ -55,8 +61,9 @@ export class FailureDetector {
     if ((await findLate(live.slice(0, MONITORED_HOSTS))).length === 0) return []
     // A late host has not monitored its own successors either, so check all hosts.
     const late = await findLate(live)
-    // If our own heartbeats had a recent gap, a store outage may have silenced all hosts at once. Then expire only
-    // those that fell silent well before the last of the late hosts did.
+    // If our own heartbeats had a recent gap, a store outage may have silenced all hosts at once, and they need time to
+    // come back. The last heartbeat of any late host then shows about when the outage began. Expire only the hosts that
+    // had already been silent for `HOST_EXPIRY_MS` by then.
     const expiredBeforeMs = isSteady ? lateBeforeMs : Math.max(...late.map(({ ms }) => ms)) - HOST_EXPIRY_MS
     return late
       .filter(({ ms }) => ms < expiredBeforeMs)

@@ -1,6 +1,9 @@
 /**
- * Validates the untrusted frames that a host receives. Anything that passes can be decoded in linear time, encoded
- * again, and forwarded to another host.
+ * Validates the untrusted frames that a host receives. A frame is an array of *envelopes*, the protocol's messages.
+ * Anything that passes can be decoded in linear time, encoded again, and forwarded to another host.
+ *
+ * The validators mirror the types in messages.ts, which explains the fields. `anyOf(exactly(undefined), …)` marks an
+ * optional field.
  */
 
 import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } from '../../../common/base/checks.js'
@@ -18,13 +21,17 @@ import {
 } from '../base/messages.js'
 
 export const TEXT_LENGTH_MAX = 1_024
-/** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
+/**
+ * Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. That
+ * call has arguments of up to `rowBytesMax`, and a few texts at three bytes per character.
+ */
 const REQUEST_BYTES_MAX = appLimits.messageBytesTarget + appLimits.rowBytesMax + 16 * TEXT_LENGTH_MAX
 
 const orNull = (check: Validator) => anyOf(exactly(null), check)
 const isFlag: Validator = (value) => typeof value === 'boolean'
 const isText: Validator = (value) =>
   typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
+/** A W3C `traceparent` has 55 characters, all hexadecimal digits or dashes. */
 const isTraceparent: Validator = (value) =>
   value === undefined || (typeof value === 'string' && /^[\da-f-]{55}$/.test(value))
 const isBytes = (value: unknown) => value instanceof Uint8Array
@@ -45,6 +52,7 @@ function byOp(
 }
 
 const isRate: Validator = (value) => typeof value === 'number' && value > 0
+/** A `Visitor` describes the HTTP client behind a request: its network, and two rates for its quotas. */
 const isVisitor = tupleOf(isText, isRate, isRate)
 const isOptionalVisitor = anyOf(exactly(undefined), isVisitor)
 const isExpectedRun = anyOf(
@@ -65,7 +73,7 @@ const isCall = objectOf({
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
-/** Only entities have a slash in their name, and they have no sockets. */
+/** A name with a slash stands for an entity (`type/id`). Entities never query or watch, so such a name is forged. */
 const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
 const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount, orNull(isVisitor)))
 
@@ -172,6 +180,7 @@ const isWorkerRequest = byOp({
   list: { type: isText, shard: isCount },
 } satisfies Record<WorkerRequest['op'], object>)
 
+/** For each envelope that a host accepts, the validators of the elements after its name. */
 const envelopes = {
   request: [isCount, isRequest, anyOf(isCount, exactly('owned'))],
   worker: [isCount, isWorkerRequest],

@@ -1,6 +1,9 @@
 /**
- * An app records its *home*, the cluster on which it may run. A copy of its rows names another cluster than the one that
- * holds it, and so is paused without any help from the tool that made it (decision 0144).
+ * Decides whether an app is *paused*, which means that it starts no work.
+ *
+ * A copy of an app, such as a restored backup, must not run beside the original, or both would send the same emails. So
+ * each app stores the id of its *home*, the cluster on which it may run. In a copy, that id differs from the id of the
+ * cluster that holds the rows. The copy is thus paused without any help from the tool that made it (decision 0144).
  */
 import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { Holdfast } from '../../../client/types.js'
@@ -51,13 +54,16 @@ export async function registerApp(db: Holdfast, app: string): Promise<void> {
   await db.put(keys.apps(app), null, { codec: 'msgpack' })
 }
 
-/** A partial copy may lack the app's entry in the list. */
+/** Also looks for registered entity types, because a partial copy may lack the app's entry in the list of apps. */
 async function appExists(db: Holdfast, app: string): Promise<boolean> {
   if ((await db.getEntry(keys.apps(app))) !== undefined) return true
   return (await readRegistry(db, app)).entityTypes.size > 0
 }
 
-/** Whether the app may have forgotten work that it has done. */
+/**
+ * Whether the app may have forgotten work that it has done, and would do it again. That holds for every pause but an
+ * operator's, because the data may then be older than what has really happened.
+ */
 export function mayRepeatWork(pause: Pause | null): boolean {
   return pause !== null && pause.reason !== 'operator'
 }

@@ -16,7 +16,7 @@ import type { SilenceReport } from './pinger.js'
 import { refusalOf } from './protocol-version.js'
 import type { LocalHost, Router } from './router.js'
 
-/** Callers ping even idle links three times as often, so a connection that is silent for this many ticks is closed. */
+/** A connection is closed after this many silent ticks (30 seconds). A peer pings even an idle one every 10 seconds. */
 const SILENT_TICKS_MAX = 150
 
 const INVALID_REQUEST = failure({
@@ -24,7 +24,11 @@ const INVALID_REQUEST = failure({
   message: "the request is malformed, too large or unknown to the host; call it with the host's release of Holdfast",
 })
 
-/** Accepts connections from callers and other hosts, and dispatches their envelopes to the local host. */
+/**
+ * Accepts connections from callers and other hosts, and dispatches their *envelopes* (the messages of the host
+ * protocol) to the host in this process. An envelope is a tuple that starts with its name. In those that expect a
+ * reply, the request id comes next.
+ */
 export class InboundConnections {
   readonly #ports: AppPorts
   readonly #host: LocalHost
@@ -56,12 +60,17 @@ export class InboundConnections {
     return channel
   }
 
+  /**
+   * Tells all connected processes that this host has `released` shards, is `draining` (finishing its tasks before it
+   * stops), is `leaving` (taking no more shards), or has changed the app's list of hosts.
+   */
   announce(notice: 'released' | 'draining' | 'leaving' | 'registryChanged'): void {
     this.#isDraining ||= notice === 'draining'
     this.#isLeaving ||= notice === 'leaving'
     this.#broadcast([notice])
   }
 
+  /** Tells all connected processes that another host has stopped answering our pings. */
   reportSilence(report: SilenceReport): void {
     this.#broadcast(['silent', ...report])
   }
@@ -82,14 +91,17 @@ export class InboundConnections {
   }
 
   readonly #serve: Serve = (request, minVersion, respond) => {
+    // 'owned' marks a request that was forwarded while its shard moves. It is served only if we still own the shard.
     if (minVersion === 'owned') this.#host.serveOwned(request, respond)
     else this.#router.receive(request, minVersion, respond)
   }
 
   #greet(channel: Channel, [, protocol, to, from]: Extract<Envelope, { 0: 'hello' }>): void {
+    // The peer may be looking for an earlier host that had our address.
     if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
     this.#channels.set(channel, true)
-    // Closing the connection would leave the peer's user without the reason.
+    // A peer with another protocol version stays connected, and each of its requests gets an error that explains the
+    // mismatch. Closing the connection would leave its user without the reason.
     if (protocol !== HOST_PROTOCOL_VERSION) this.#refusals.set(channel, refusalOf(protocol, { isHost: from !== null }))
     else if (from !== null) this.#router.onHostSeen(from)
     if (this.#isDraining) channel.send(['draining'])

@@ -1,7 +1,9 @@
 /**
- * The incarnation row tells an app from a deleted one of the same name (decision 0143). The first host creates it, and
- * nothing but a deletion changes it. A host registers and claims shards only while the row has the version that it found
- * when it started.
+ * Keeps the hosts of a deleted app from writing to a new app of the same name (decision 0143).
+ *
+ * An *incarnation* is one life of an app, from its creation to its deletion. It is identified by the store version of
+ * one row, which the first host creates and only a deletion changes. A host remembers that version when it starts, and
+ * makes its heartbeats and its claims of shards conditional on it.
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -50,6 +52,7 @@ export async function joinIncarnation(db: Holdfast, app: string): Promise<Incarn
     return new Incarnation(db, app, version)
   } catch (error) {
     if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+    // Another host has created the row first, so read its version.
     return joinIncarnation(db, app)
   }
 }

@@ -13,7 +13,7 @@ import type { AppPorts } from '../base/ports.js'
 import { Channel } from './channel.js'
 import type { ReceivedEnvelope } from './frame-validation.js'
 
-/** The interval between pings. */
+/** The interval between pings. This file measures time in such *ticks*. */
 export const TICK_MS = 200
 /** A host that is silent for this many ticks (one second) is marked down, and requests go to other hosts. */
 const SILENT_TICKS_MAX = 5
@@ -23,7 +23,10 @@ const RECONNECT_AFTER_TICKS = 15
 const MISSED_PING_TICKS = 2
 /** A link is idle once it has had no request in flight for this many ticks. */
 const IDLE_AFTER_TICKS = 5
-/** An idle link rests for at most this many ticks (ten seconds), because hosts close silent connections. */
+/**
+ * An idle link may *rest*, which is to skip its pings. It still pings after this many ticks (ten seconds), because
+ * hosts close silent connections.
+ */
 const REST_TICKS_MAX = 50
 const NO_ANSWER = 'it does not answer'
 
@@ -47,6 +50,7 @@ export class HostLink {
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
   readonly #events: HostLinkEvents
   readonly #inFlight = new Map<number, Respond>()
+  /** The sends that wait for the first pong. */
   #unsent: (() => void)[] = []
   #channel: Channel | null = null
   #lastRequestId = 0
@@ -104,15 +108,19 @@ export class HostLink {
     return ++this.#lastRequestId
   }
 
-  /** The ticks of silence, if the host has just missed its first ping or has just been marked down for its silence. */
+  /**
+   * The ticks of silence, if the host has just missed its first ping or has just been marked down for its silence.
+   * Otherwise null. `Pinger` passes this on to the processes whose links to the host are resting.
+   */
   get silenceToReport(): number | null {
     const ticks = this.#channel?.silentTicks
     return ticks === MISSED_PING_TICKS || ticks === SILENT_TICKS_MAX ? ticks : null
   }
 
   /**
-   * A link that was resting has started to count late. So it adopts a monitor's verdict, but only if the host has missed
-   * a ping here too: the fault may be the monitor's.
+   * Handles the report of a *monitor*, another host that pings this link's host on every tick. If this link was
+   * resting, it began to count the silence late, so it adopts the monitor's count. It does so only if the host has
+   * missed a ping here too, because the fault may be in the monitor's own connection.
    */
   onSilenceReported(ticks: number): void {
     const hasMissedPing = (this.#channel?.silentTicks ?? 0) >= MISSED_PING_TICKS
@@ -150,6 +158,7 @@ export class HostLink {
   }
 
   #send(envelope: Envelope, bytes: number): void {
+    // `from` is null unless this process is a host. Between hosts, writes must be ordered after what caused them.
     if (this.#endpoints.from === null) this.#channel?.send(envelope, bytes)
     else this.#channel?.sendCausally(envelope, bytes)
   }
@@ -191,6 +200,7 @@ export class HostLink {
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
   }
 
+  /** Marks the host down, and fails all requests in flight. Those that were already sent may have run. */
   #fail(reason: string): void {
     const wereSent = this.state !== 'new'
     const inFlight = [...this.#inFlight.values()]

@@ -2,10 +2,16 @@ import type { AppPorts } from '../base/ports.js'
 import { coalesced } from '../base/timing.js'
 import { describePause, mayRepeatWork, readHome } from './home.js'
 
-/** This process's view of whether its app is paused. */
+/**
+ * This process's view of whether its app is paused, which means that it starts no work. An operator can pause an app,
+ * and a copied or restored app begins paused. `refresh` reads the state from the store.
+ */
 export class PauseFollower {
   isPaused = false
-  /** See `HomeRow.restoredAtMs`. It is Infinity until a restored app is resumed, and -Infinity if it never was restored. */
+  /**
+   * Work from before this time may have been done already and then forgotten, because the app was restored from older
+   * data. It is Infinity until such an app is resumed, and -Infinity if the app was never restored.
+   */
   restoredAtMs = Number.NEGATIVE_INFINITY
   readonly #ports: AppPorts
   readonly #app: string
@@ -33,6 +39,8 @@ export class PauseFollower {
     this.restoredAtMs = mayRepeatWork(pause)
       ? Number.POSITIVE_INFINITY
       : (home?.restoredAtMs ?? Number.NEGATIVE_INFINITY)
+    // A deployed host's generation counts the deploys. Hosts from before `firstGeneration` were started without the
+    // secrets that a copied app inherits, so they stay paused after it is resumed. Other hosts have no generation.
     const isPaused = pause !== null || generation < (home?.firstGeneration ?? 0)
     if (isPaused === this.isPaused) return
     this.isPaused = isPaused

@@ -9,10 +9,13 @@ const MONITORED_HOSTS = 2
 export type SilenceReport = readonly [host: string, ticks: number]
 
 /**
- * Chooses the links to ping, so that an app with many hosts need not ping every pair on every tick (decision 0166).
+ * Chooses which connections to hosts (links) to ping on each *tick* of the ping timer, so that an app with many hosts
+ * need not ping every pair every time (decision 0166).
  *
- * The hosts form a ring by name, in which each monitors its successors. Other idle links rest until a monitor reports a
- * missed ping. Then all of them are pinged, because the silent host's successors may have failed with it.
+ * The hosts form a ring by name. Each is the *monitor* of the next two that are up: it pings them on every tick, and
+ * reports their silence to all connected processes. Other idle links *rest*, which means that they are pinged only
+ * rarely. After a report, all links are pinged, because the hosts that the silent one monitors may have failed with it,
+ * and nobody would report those.
  */
 export class Pinger {
   readonly #links: ReadonlyMap<string, HostLink>

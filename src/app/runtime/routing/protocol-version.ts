@@ -39,7 +39,8 @@ export async function rejectIncompatibleHosts({ db, clock }: Pick<AppPorts, 'db'
   const { hosts } = await readRegistry(db, app)
   const local = hostsOfCluster(hosts, await clusterIdOf(db))
   const incompatible = local.filter(([, row]) => row.silentSinceMs === null && !speaksOurProtocol(row))
-  // Nobody has expired the app's last hosts if they were killed, so only a new heartbeat shows that one is running.
+  // Hosts are marked as expired by other hosts. If all were killed, their rows still look alive. So wait, and see
+  // whether the host writes another heartbeat.
   const rejectIfRunning = async (name: string, row: HostRow) => {
     const before = await db.getEntry(keys.heartbeat(app, name))
     await new Promise<void>((resolve) => clock.setTimer(HOST_EXPIRY_MS, resolve))

@@ -1,6 +1,6 @@
 /**
- * The registry of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites one marker
- * row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
+ * The *registry* of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites
+ * one *marker* row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
@@ -29,6 +29,7 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   const hosts = new Map<string, RegisteredHost>()
   const entityTypes = new Map<string, EntityTypeRow>()
   const indexes = new Map<string, IndexCatalog>()
+  // The three tables and the marker are adjacent, with the marker last. Appending 0 makes the span include it.
   const span = { start: indexKeys.catalog(app), end: [...keys.registryChanged(app), 0] }
   let markerVersion = 0
   for await (const { key, value, version } of db.scan(span)) {
@@ -41,7 +42,10 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   return { hosts, entityTypes, indexes, version: markerVersion }
 }
 
-/** A copy of an app lists the hosts of the original. A call that reached one of them would change the original. */
+/**
+ * Returns the hosts that are connected to `cluster`. An app that was copied from another cluster still lists the hosts
+ * of the original, and a call that reached one of them would change the original.
+ */
 export function hostsOfCluster(hosts: Registry['hosts'], cluster: string) {
   return [...hosts].filter(([, host]) => host.cluster === cluster)
 }

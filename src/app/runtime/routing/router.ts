@@ -19,7 +19,10 @@ import { HostWaiters, Waker } from './waker.js'
 
 const NOT_FORWARDED = 'callers connect to hosts directly, so a tunnel or load balancer to the nodes is not enough'
 
-/** The worker in this process. `owner` identifies the dispatcher or the connection that a request comes from. */
+/**
+ * The part of this process that executes tasks. `owner` identifies who sends a request: this host's own dispatcher of
+ * tasks, or the connection from another host.
+ */
 export interface LocalWorker {
   readonly name: string
   readonly taskStats: HeartbeatRow['tasks']
@@ -34,7 +37,10 @@ export interface LocalHost {
   readonly definitions: ReadonlyMap<string, EntityDefinition>
   readonly worker: LocalWorker
   serve(request: HostRequest, shard: number, respond: Respond): void
-  /** Serves a request forwarded during a handover. It fails, rather than claiming, if the shard is no longer owned. */
+  /**
+   * Serves a request that the shard's next owner has forwarded while the shard is moving to it. If this host has
+   * already released the shard, the request fails, and the shard is not claimed again.
+   */
   serveOwned(request: HostRequest, respond: Respond): void
   release(type: string, shard: number, done: () => void): void
   /** Called when the assignment of shards to hosts may have changed. */
@@ -53,11 +59,16 @@ interface Placement {
 }
 
 /**
- * Routes each request to the host that should own its shard: the first reachable host in rendezvous hash order (Thaler
- * and Ravishankar 1998).
+ * Routes each request to the host that should own its shard (a hash partition of an entity type): the first reachable
+ * host in rendezvous hash order (Thaler and Ravishankar 1998). A host is either this process (`LocalHost`) or a
+ * connection to another (`HostLink`).
  *
- * Routing is only a hint, and the shard record decides ownership. A host forwards a request only to a host ranked above
- * itself, so requests never loop, even if hosts disagree about who is alive.
+ * Routing is only a hint. A host owns a shard once it has *claimed* it, by writing the shard's record in the store. A
+ * host forwards a request only to a host ranked above itself, so requests never loop, even if hosts disagree about who
+ * is alive.
+ *
+ * A *definition version* (`schemaVersion`) is the `version` in an entity type's code. During an upgrade, a shard that
+ * newer code has claimed is not routed to older code.
  */
 export class Router {
   readonly directory: Directory
@@ -95,6 +106,7 @@ export class Router {
     const { type, id } = request
     const placement = this.#placementOf(type)
     const shard = shardNumber(id, placement?.shards ?? 1)
+    // Reading an index needs no shard, so any host of the type can serve that itself.
     const isLocal = request.op === 'index' && this.#local?.definitions.has(type)
     const host = isLocal ? this.#local : this.hostOf(type, shard)
     if (host === null) void this.#onNoHost(type, shard).then(respond)
@@ -141,6 +153,7 @@ export class Router {
     const local = this.#local
     if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= needed) hosts.push([local.name, local])
     const weight = (name: string) => hash(`${name}/${type}/${shard}`)
+    // Draining hosts, which are about to stop, come last. Within a tier the highest weight wins, and names break ties.
     const tier = (host: HostLink | LocalHost) => Number(host instanceof HostLink ? host.isDraining : this.#isDraining)
     hosts.sort(([a, hostA], [b, hostB]) => tier(hostA) - tier(hostB) || weight(b) - weight(a) || (a < b ? -1 : 1))
     return hosts.map(([, host]) => host)
@@ -206,6 +219,8 @@ export class Router {
 
   #updateLinks(): void {
     const { self, workers } = this.directory
+    // A host also stays connected to workers whose heartbeats have expired, because they may still be running its
+    // tasks.
     const hosts = new Map([...this.directory.hosts, ...(self === null ? [] : workers)])
     for (const [name, link] of this.#links) {
       if (hosts.has(name) && !this.#isClosed) continue

@@ -1,3 +1,4 @@
+/** Starts a deployed app that has been scaled to zero hosts, and holds its requests until a host is there. */
 import { deployKeys } from '../../../common/base/app-keys.js'
 import { keys } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
@@ -8,8 +9,9 @@ const WAKE_INTERVAL_MS = 1_000
 const WAIT_MS = 500
 
 /**
- * Asks the runners for a host by rewriting the app's wake key. The key is never cleared, and counts only while it is
- * recent. So there is no acknowledgement that a host's shutdown or a runner's crash could race with.
+ * Asks the runners (the processes that start hosts) for a host, by rewriting the app's *wake key* in the store. The
+ * runners act on the key only while its last write is recent, and nobody clears it. If it were cleared as an
+ * acknowledgement, a request could be lost when a host stops or a runner crashes at that moment.
  */
 export class Waker {
   readonly #ports: Pick<AppPorts, 'db' | 'clock'>
@@ -37,7 +39,8 @@ export class Waker {
 
   async #write(): Promise<void> {
     const { db } = this.#ports
-    // The wake key itself proves nothing, because any caller may create or delete it.
+    // Only a deployed app has runners. We check its `deployed` row, because any caller may create or delete the wake
+    // key.
     this.#isDeployed ||= (await db.getEntry(deployKeys.deployed(this.#app))) !== undefined
     if (this.#isDeployed) await db.put(deployKeys.wake(this.#app), null, { codec: 'msgpack' })
   }

@@ -7,15 +7,24 @@ import { currentIndexVersion, readIndexPage, type StoredIndex } from '../../stor
 import { RefreshQueue } from './refresh-queue.js'
 import { WatchedPage } from './watched-page.js'
 
-/** What a page and its watch of the store count toward the memory of feeds, even if it has no rows. */
+/** The fixed memory that is charged for a page and its watch of the store, even if the page has no rows. */
 const PAGE_BYTES = 8 * 1024
 const STOPPING = unavailable('the host is stopping')
 
-/** Serves the watches of lists on one host (decision 0139). */
+/**
+ * Serves the watches of lists on one host (decision 0139). A *list* is the part of an index that browsers may query,
+ * and a *page* is the result of one query. Watchers send long polls, and all who have the same query share one
+ * `WatchedPage`.
+ *
+ * A page is sent as a *feed*, a named series of values, like a watched view of an entity. It counts toward the host's
+ * memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and for a browser also its
+ * user and network.
+ */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }
   readonly #queue: RefreshQueue
   readonly #pages = new Map<string, { readonly page: WatchedPage; readonly payers: readonly Payer[] }>()
+  /** The polls that have not been answered yet. */
   readonly #responders = new Set<Respond>()
   #feeds = 0
   #isClosed = false
@@ -47,7 +56,10 @@ export class ListService {
     page.poll(request, respondOnce)
   }
 
-  /** Must follow each sweep of the host's memory, which resets the budget of feeds. */
+  /**
+   * Drops the pages that nobody watches, and charges the others again. Call it after each `MemoryManager.sweep`, which
+   * resets the budget for feeds to zero.
+   */
   sweep(): void {
     const nowMs = this.#host.ports.clock.monotonicMs()
     const retained = { bytes: 0 }
@@ -84,7 +96,10 @@ export class ListService {
     return `${this.#host.name}.list.${this.#feeds}`
   }
 
-  /** An index that is replaced, or is no longer complete, may never change an entry that a page watches. */
+  /**
+   * Makes a page read again if its index has become unreadable. A page watches only its own entries, and these need not
+   * change when the index is replaced or becomes incomplete. Each index is tested once for all its pages.
+   */
   readonly #checkIndexes = coalesced(async () => {
     const results = new Map<string, Promise<boolean>>()
     const checks = [...this.#pages.values()].map(async ({ page }) => {

@@ -2,17 +2,22 @@ import type { Clock } from '../../../../common/base/ports.js'
 import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
 import type { WatchedPage } from './watched-page.js'
 
+/** The length of a round, and the number of reads that the whole host may start in it. */
 const ROUND = { ms: 200, readsMax: 48 }
-/** A page counts as one more read for each this many bytes. */
+/** A page costs one read, plus one for every 16 KiB of its size. */
 const BYTES_PER_READ = 16 * 1024
 
 /**
- * Bounds how often a host reads changed pages again. Each round's reads are divided like the memory of feeds, and any
- * viewer of a page can pay for it. So a client that watches many busy pages slows down only those that nobody shares.
+ * Limits how often a host reads watched index queries (pages) again after they have changed.
+ *
+ * Time is divided into *rounds*, each with a budget of reads. A read is charged to all *payers* of one watcher: the
+ * host, and for a browser also all browsers together, its user and its network. Each payer may use its `share` of the
+ * budget. A stale page is read as soon as any one of its watchers has budget left with all its payers. So a client that
+ * watches many busy pages slows down only the pages that nobody else watches.
  */
 export class RefreshQueue {
   readonly #clock: Clock
-  /** In the order in which they became stale. */
+  /** The pages that wait for a read, in the order in which they became stale. */
   readonly #pages = new Set<WatchedPage>()
   /** The reads of each payer in this round. A large page leaves a debt for the next rounds. */
   readonly #used = new Map<string, { readonly reads: number; readonly share: number }>()
@@ -49,6 +54,7 @@ export class RefreshQueue {
     }
   }
 
+  /** Starts a round by subtracting one round's allowance from what each payer has used. */
   #refill(): void {
     for (const [name, { reads, share }] of this.#used) {
       const debt = reads - share * ROUND.readsMax
@@ -57,6 +63,7 @@ export class RefreshQueue {
     }
   }
 
+  /** Returns the payers of the first waiting watcher that has budget left, or null if none has. */
   #findPayers(page: WatchedPage): Payer[] | null {
     for (const cursor of page.watchers.waitingCursors()) {
       const payers = payersOf(cursor)

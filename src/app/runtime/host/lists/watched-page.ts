@@ -17,19 +17,27 @@ import {
   type StoredIndex,
 } from '../../storage/indexes/read.js'
 
-/** The index of a small or new app is built within these pauses, so its pages see no error. */
+/** The delays between reads of an index that is still being built. A small index is ready before they are used up. */
 const NOT_READY_DELAYS_MS = [50, 200, 750, 2_000]
 /** After this long without the store, watchers learn that their page may be outdated. */
 const WATCH_TIMEOUT_MS = 10_000
 
-/** The error of the index itself can name an entity of another tenant. This one also makes a page try again. */
+/**
+ * Replaces `IndexNotReadyError` for browsers, because its message can name an entity of another tenant. The code is
+ * `UNAVAILABLE`, so that the browser tries again.
+ */
 export function listNotReadyError(type: string): HoldfastError {
   return new HoldfastError('UNAVAILABLE', `the list's index is being built; see holdfast index list ${type}`)
 }
 
 /**
- * One page of an index, which all its viewers share. A position counts the reads. The store is watched only until the
- * first change after a read, so a busy index costs no more than the reads that `ListService` allows.
+ * The result of one index query (a page), kept up to date for all who watch it.
+ *
+ * It reads the page, and watches the store only until the first change. Then it calls `onStale`, and `ListService`
+ * decides when to call `refresh`. A busy index therefore costs no more than the reads that the service allows.
+ *
+ * Watchers get the results through a *feed*: a named series of values, which sends the difference from one value to the
+ * next. The position of a value in the feed is the number of the read that has produced it.
  */
 export class WatchedPage {
   readonly watchers: ViewWatchers
@@ -50,16 +58,19 @@ export class WatchedPage {
     this.#host = services.host
     this.#request = { type, view, args: new Uint8Array(args) }
     this.#onStale = onStale
-    // A page comes from the store, so any host may serve it without owning a shard.
+    // `ViewWatchers` was made for the views of an entity in an owned shard. A page comes from the store, so any host
+    // may serve it. It gets a stand-in shard whose ownership is always confirmed, and a made-up entity key.
     const shard = { ...services, confirmOwnership: (action: () => void) => action() }
     const key = { shard: [this.#host.router.directory.app, type, 0], id: view } as const
     this.watchers = new ViewWatchers({ key, shard }, new Map())
   }
 
   poll(request: WatchRequest, respond: Respond): void {
-    // A watcher's first value shows all earlier commands, so it comes from a read that starts after the poll.
+    // A new watcher must see all commands that finished before its poll, so its first value has to come from a read
+    // that starts after now. This is the number of that read.
     const firstRead = this.#readsStarted + 1
     const rules: PollRules = {
+      // Returns whether the watcher can be answered. A watcher whose cursor does not name this feed is new.
       prepare: (feed, [, name]) => {
         if (name !== feed.name && this.#readsFinished < firstRead) {
           if (this.#readsStarted < firstRead) void this.refresh()
@@ -133,11 +144,13 @@ export class WatchedPage {
     const options = { ...indexSpans(stored, query).entries, keysOnly: true, timeout: WATCH_TIMEOUT_MS, signal }
     const batches = this.#host.ports.db.watch(options)[Symbol.asyncIterator]()
     try {
+      // The first batch is empty, and confirms that the watch has started.
       await batches.next()
     } catch (error) {
       if (!signal.aborted) throw error
     }
-    // After an error of the watch, the next read shows whether the store is available.
+    // Unless we have stopped the watch ourselves, both a change and an error make the page stale. After an error, the
+    // next read shows whether the store is available.
     const onEnd = () => signal.aborted || this.invalidate()
     void firstChangeIn(batches).then(onEnd, onEnd)
   }
