@@ -1,3 +1,13 @@
+/**
+ * Decides whether one request, over HTTP or a socket, may proceed. It is checked in this order:
+ * - The *guard* of a gateway with TLS checks the client's permissions in the cluster.
+ * - The app's `authenticate` hook names the *caller*, and the request's *ticket* charges that caller's quotas.
+ * - The *rules* of the exposure (one call of `expose`) decide on the action: `authorize`, and for runs also
+ *   `sharedWith` and `authorizeId`.
+ *
+ * A *stream* is a request that stays open, such as a watch, and is checked again periodically. A *feed* is one view
+ * with one set of arguments, which the entity's host computes once for all its watchers.
+ */
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { AppVerb } from '../../common/access/permissions.js'
@@ -40,21 +50,25 @@ export interface AccessPolicy extends Pick<HttpHandlerOptions, 'authenticate'> {
   readonly permission: AppVerb
 }
 
-/** The server and the entity's host keep a feed's arguments in several forms. */
+/** Estimates the memory of a feed's arguments, of which the server and the entity's host keep several forms. */
 const FEED_BYTES_PER_CHARACTER = 16
 const CHANGED_INPUT = 'changed its input, which is only a copy; check the input, and refuse a wrong one'
 
+/** Each of these three completes the message "… is not authorized for …; ". */
 const FOR_OPERATORS = 'only users of the cluster are, at a gateway with TLS; or use the CLI or the console'
 const UNOWNED_RUN = 'start the run with an owner, or pass sharedWith to expose()'
 const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeId: ({ caller, id }) => id === caller'
 
-/** This owner tells the runs of anonymous visitors from those of the app's own code, which have none. */
+/** The owner of a run that an anonymous visitor has started. A run of the app's own code has the owner null instead. */
 const ANONYMOUS_OWNER = '(anonymous)'
 
 /**
- * Whose runs a request concerns, from the caller's point of view. With `open`, that is no run, or one that the caller may
- * use. With `app`, it is one that the app's own code has started without an owner. A `reserved` run is missing too, and
- * only another caller can start it.
+ * How the run that a request concerns relates to its caller:
+ * - `open`: the caller or an anonymous visitor owns the run, or the request concerns no run.
+ * - `foreign`: another caller owns it. A list of all runs counts as this too.
+ * - `app`: the app's own code has started it without an owner.
+ * - `missing`: it does not exist.
+ * - `reserved`: it does not exist, and its id is one that the server generates only for another caller.
  */
 type Ownership = 'open' | 'foreign' | 'app' | 'missing' | 'reserved'
 
@@ -105,8 +119,8 @@ export class Access {
     const { viewArgumentsLengthMax } = this.shared.limits
     if (viewArguments.length > viewArgumentsLengthMax)
       throw new HoldfastError('TOO_LARGE', `the arguments of a view exceed ${viewArgumentsLengthMax} characters`)
-    // Check the permission before buffering the body, and everything afterwards: a client could delay its body until
-    // its access is revoked.
+    // Check the permission before buffering the body, and check it again afterwards. Otherwise a client could keep its
+    // access after a revocation, by delaying its body.
     this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
     const hasBody = !['GET', 'HEAD'].includes(transport.request.method)
     const body = (hasBody ? await this.#exchange.readBody?.() : undefined) ?? Buffer.alloc(0)
@@ -177,7 +191,8 @@ export class Access {
   async authorizeChosenId(start: Action): Promise<void> {
     const { id } = start
     await this.#expectAccepted('authorizeId', start, NO_CHOSEN_IDS)
-    // Starting this run would use up another caller's idempotency key.
+    // A generated id is derived from a caller and its idempotency key. If somebody else took the id, that caller's
+    // start would fail.
     if (isReservedId(id) && !isReservedFor(id, this.caller)) throw this.#denial(start)
     // The host checks the owner too, but it would append its refusal to the log of that run.
     const owner = await this.shared.readRunOwner(this.#policy.type, id)
@@ -249,6 +264,10 @@ export class Access {
     return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
   }
 
+  /**
+   * Returns the feed to charge to the client. It is null for a view without arguments that is the same for all callers,
+   * because a client cannot multiply such feeds.
+   */
   #feedOf({ id, name, isPerCaller, listPage }: Action): Feed | null {
     const { viewArguments } = this.#exchange
     const bytes = FEED_BYTES_PER_CHARACTER * viewArguments.length
@@ -272,6 +291,7 @@ export class Access {
     if (owner === undefined) return isReservedId(id) && !isReservedFor(id, this.caller) ? 'reserved' : 'missing'
     this.#run = { id, owner }
     if (owner === null) return 'app'
+    // Anonymous visitors cannot be told apart, so the run of one is open to whoever knows its id.
     return owner === this.caller || owner === ANONYMOUS_OWNER ? 'open' : 'foreign'
   }
 

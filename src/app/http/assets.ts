@@ -1,3 +1,6 @@
+/**
+ * Implements the option `assets`. The *digest* of each file (its hash for the ETag, and its gzipped form) is cached.
+ */
 import { existsSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
@@ -11,10 +14,12 @@ import { type ByteRange, type Digest, digestOf, type StaticContent, sendStatic }
 const TYPES = { ...mimes, md: 'text/markdown; charset=utf-8', m4a: 'audio/mp4', ogg: 'audio/ogg', wav: 'audio/wav' }
 const READ_BYTES = 64 * 1024
 const CACHE_BYTES_MAX = 32 * 1024 * 1024
+/** The estimated memory of a cache entry, without its gzipped content. */
 const ENTRY_BYTES = 1024
 
 interface CacheEntry {
   readonly digest: Promise<Digest>
+  /** Zero until the digest is ready and has been counted. */
   bytes: number
 }
 

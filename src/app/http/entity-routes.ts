@@ -1,3 +1,8 @@
+/**
+ * The HTTP routes of an exposed entity type: a POST for each command, and a GET for each view, which can also be
+ * watched as server-sent events. In each route, `access.admit` authenticates the caller and returns the body, and
+ * `exchange.admit` checks that the server has memory for the response.
+ */
 import { valueToJson } from '../../client/data/value-json.js'
 import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
 import { sendStream } from './event-stream.js'
@@ -62,7 +67,8 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   }
   // Query first, so that an error gets its HTTP status.
   await handle.query(...view)
-  // The first value is linearizable, so Last-Event-ID is not needed. After a restore it may even lie in the future.
+  // A stream that resumes ignores Last-Event-ID, because every watch starts with the current value. After a restore
+  // from a backup, that id may even be a revision that the entity has not reached.
   const options = { view, signal: exchange.signal, visitor: exchange.ticket.visitor }
   await sendStream(exchange, { updates: handle.watch(options), access, action })
 }

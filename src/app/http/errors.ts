@@ -1,3 +1,7 @@
+/**
+ * Turns errors into HTTP responses, and hides the messages that could reveal private data. A `RejectedError` is a
+ * refusal by the app's own code, and a `HoldfastError` is any other failure.
+ */
 import { valueToJson } from '../../client/data/value-json.js'
 import { isKeyDenial } from '../../common/access/grants.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'

@@ -1,3 +1,7 @@
+/**
+ * Sends server-sent events: the values of a watched view, or the output of a run. The client's access is checked again
+ * for as long as the stream is open. An `Exchange` is one HTTP request with its response.
+ */
 import { objectToJson, valueToJson } from '../../client/data/value-json.js'
 import { every } from '../runtime/base/timing.js'
 import type { Access, Action } from './access.js'
@@ -10,6 +14,7 @@ const RETRY_MS = 500
 /** The id of the last event. An EventSource reconnects whenever a response ends, until it gets the status 204. */
 export const END_ID = 'end'
 
+/** Caches the results of `jsonFormOf`. */
 const jsonForms = new WeakMap<object, unknown>()
 
 interface EventStream {
@@ -53,6 +58,7 @@ export async function sendEvents(exchange: Exchange, stream: EventStream): Promi
     denial ??= error
     exchange.interrupt()
   })
+  // A line that starts with a colon is a comment, which keeps proxies from closing an idle stream.
   const timerCancels = [
     every(clock, limits.keepAliveMs, () => void exchange.send('write', ':\n\n')),
     clock.setTimer(streamMsMax, () => exchange.interrupt()),

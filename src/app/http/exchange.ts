@@ -29,6 +29,7 @@ export interface ServiceState extends AccessHookDeps {
 export class Exchange {
   readonly shared: ServiceState
   readonly transport: Transport
+  /** Charges this request to the quotas of its client and of the server. */
   readonly ticket: Ticket
   readonly login: Login
   /** The headers of the response. */
@@ -41,7 +42,7 @@ export class Exchange {
   /** Resolves each write in progress. */
   readonly #writes = new Set<() => void>()
   #isClosed = false
-  /** Set while the body is arriving. */
+  /** Makes `readBody` reject. It is set only while the body is arriving. */
   #failUpload: ((error: unknown) => void) | null = null
 
   constructor(shared: ServiceState, transport: Transport) {
@@ -149,7 +150,10 @@ export class Exchange {
     })
   }
 
-  /** Only a request that has not started its work can be told that it has changed nothing. */
+  /**
+   * Ends the request to make room for others. While its body is arriving it has changed nothing, and gets the error.
+   * Later it may have had an effect, which that error would deny, so its connection is dropped instead.
+   */
   #onEvicted(error: HoldfastError): void {
     if (this.#failUpload === null) this.transport.destroy()
     else this.#failUpload(error)
@@ -159,7 +163,7 @@ export class Exchange {
     this.status = status
     if (this.signal.aborted) this.headers.Connection = 'close'
     if (status === 429 || status === 503) this.headers['Retry-After'] = '1'
-    // The user's own responses have their names in lower case.
+    // A header of the app's own `Response`, whose names are in lower case, replaces our default of the same name.
     const defaults = Object.entries(this.headers).filter(([name]) => !(name.toLowerCase() in headers))
     const time = String(this.shared.nowMs())
     this.transport.writeHead(status, { ...Object.fromEntries(defaults), ...headers, 'Holdfast-Time': time })

@@ -1,4 +1,7 @@
-/** Refuses an exposure that leaves out a rule or a schema, and names the line to add (decisions 0177 and 0178). */
+/**
+ * Validates the options of `expose`. It refuses those that lack an access rule, or a schema for something that clients
+ * send, and its errors name the line to add (decisions 0177 and 0178).
+ */
 import { expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type EntityDefinition, expectName, handlerOf } from '../model/entity/definition.js'
@@ -108,7 +111,10 @@ function expectRunRules(what: string, options: ExposeWorkflowOptions): void {
     )
 }
 
-/** The callers of an app with `authenticate` are visitors, even if a proxy with a certificate of the cluster forwards them. */
+/**
+ * Refuses operations such as `restart`, which only users of the cluster may perform, in an app with `authenticate`. All
+ * callers of such an app are its visitors, even if a proxy with a certificate of the cluster forwards them.
+ */
 export function expectNoOperatorOperation(type: string, options: ExposeWorkflowOptions): void {
   const operation = operationsOf(options).find((each) => OPERATOR_OPERATIONS.includes(each))
   if (operation === undefined) return

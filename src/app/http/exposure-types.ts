@@ -1,4 +1,12 @@
-/** What the compiler works out about an exposure: the requests that its rules see, what it lacks, and what pages may call. */
+/**
+ * The types behind `expose(target, options)`. `Target` is the entity type or workflow, and `Parts` is what the options
+ * list. From these, the compiler derives:
+ * - `AccessOf`: the requests that a rule such as `authorize` can be asked about.
+ * - `Mistakes`: a compile error for each missing schema or misplaced option.
+ * - `ApiOf`: what the browser client may call.
+ *
+ * A definition carries its types in fields that exist only for the compiler, such as `types` and `signature`.
+ */
 import type { Arguments } from '../model/entity/types.js'
 import type { SentUpdatePart, UpdatePart } from '../model/workflow/api/types.js'
 import type { HttpAccess, RunOperation } from './rules.js'

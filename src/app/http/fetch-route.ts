@@ -1,4 +1,4 @@
-/** Runs the gateway's `fetch` option for one request. */
+/** Runs the app's `fetch` option, which handles the requests that match no exposed route or asset. */
 import { formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Exchange } from './exchange.js'
@@ -37,6 +37,7 @@ function expectResponse(result: Response | undefined): Response {
 
 async function sendResponse(exchange: Exchange, response: Response): Promise<void> {
   const headers = new Headers(response.headers)
+  // Only a response that `fetch()` has returned has a URL. The handler is then passing on that of another server.
   if (response.url !== '') for (const name of UPSTREAM_HEADERS) headers.delete(name)
   if (headers.has('vary') && exchange.headers.Vary !== undefined) headers.append('vary', exchange.headers.Vary)
   const reader = response.body?.getReader()

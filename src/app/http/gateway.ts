@@ -67,7 +67,8 @@ export class HttpGateway {
     this.sockets.precheck = (request) => rejectUnknownHost(request, options.publicOrigins ?? [])
     // This comes first, because it needs the server's own connection listener, which `withTls` replaces.
     this.sockets.attach(this.#server)
-    // A connection passes the next three steps in reverse order.
+    // Each of the next three steps wraps the connection listener of the one before. So a connection is first counted,
+    // then decrypted, and then given the address of its client.
     this.#connections = new GatewayConnections({ ...deps, ...this.#service.shared })
     this.#connections.restoreAddresses(this.#server)
     const tls = deps.guard?.tls
@@ -107,6 +108,7 @@ export class HttpGateway {
     this.#server.closeAllConnections()
   }
 
+  /** Serves an exposed route or asset if one matches, and otherwise the app's `fetch` option. */
   #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { publicOrigins = [], cors, fetch } = this.#options
     this.#correctForwardingHeaders(request)
@@ -123,6 +125,7 @@ export class HttpGateway {
       exchange.admitCall()
       if (fetch === undefined) return this.#service.fallback(line)(exchange)
       if (typeof fetch === 'function') return serveFetch(exchange, fetch, this.#fetchContext(exchange))
+      // The option is a `node:http` handler, which writes the response itself.
       for (const [name, value] of Object.entries(exchange.headers)) response.setHeader(name, value)
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
       const handler = fetch['~nodeHandler']

@@ -1,3 +1,8 @@
+/**
+ * Applies the cluster's users and permissions at the gateway, which is an app's own HTTP server. A *principal* is an
+ * identified client. A *visitor* is a client without credentials of the cluster, whom only the app's hooks can
+ * identify.
+ */
 import type { IncomingMessage } from 'node:http'
 import type { AuditLog } from '../../common/access/audit.js'
 import type { AppVerb } from '../../common/access/permissions.js'
@@ -86,7 +91,8 @@ export class GatewayGuard {
     const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
     const hasCredentials = credentials.subject !== null || credentials.authorization !== null
     if (this.#isInsecure || (hasCredentials && this.tls !== null)) return this.#admit(credentials)
-    // The app's `expose` and hooks decide what a visitor may do, as they do without TLS. The host's permissions bound it.
+    // A visitor passes all checks of the cluster's permissions. The app's `expose` and hooks decide what it may do, as
+    // they do without TLS, and it can never do more than the user as which this process runs.
     if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from, wantsAudit: false }, this.#audit)
     this.#audit.logRejection(credentials.from, NO_VISITORS)
     throw unauthenticated(NO_VISITORS)

@@ -1,3 +1,4 @@
+/** Runs *hooks*: the app's code that an HTTP request calls, such as `authenticate`, `authorize` and schemas. */
 import { valueFromJson, valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
@@ -13,8 +14,8 @@ export interface HookDeps extends Pick<AppPorts, 'userCode' | 'logger' | 'clock'
 }
 
 /**
- * Calls the user's code for a request, in the request's async context. The call fails if the code leaves a rejection
- * unhandled, or is not done after `hookMs`. Otherwise its request would count toward the memory limit forever.
+ * Calls a hook in the request's async context. The call fails if the hook leaves a rejection unhandled. It also fails
+ * after `hookMs`, because a hook that hangs would make its request count toward the memory limit forever.
  */
 export function callHook<T>(deps: HookDeps, description: string, hook: () => T | Promise<T>): Promise<T> {
   const { clock, limits } = deps

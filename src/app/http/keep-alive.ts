@@ -31,7 +31,8 @@ export class KeepAliveConnections {
     this.#isClosing = true
     const closed = [...this.#responses].map(([response, socket]) => {
       if (!response.headersSent) response.shouldKeepAlive = false
-      // This shortens Node's keep-alive timeout, which is zero while the connection has another request.
+      // After a response, Node sets the socket's timeout to its keep-alive timeout, which this shortens. If another
+      // request is already in progress, the timeout is zero (disabled), and stays so.
       response.once('close', () => socket.setTimeout(Math.min(socket.timeout ?? 0, QUIET_MS)))
       return new Promise((resolve) => socket.once('close', resolve))
     })

@@ -1,4 +1,9 @@
-/** What clients can do with entities and the output of runs. HTTP routes and sockets share this. */
+/**
+ * What clients can do with entities and with the output of runs. HTTP routes and sockets share this.
+ *
+ * A run's output stream has an event for each child run that it starts. A *link* is the position of such an event. A
+ * client names a descendant by the links that lead to it, joined with dots, and never learns its id.
+ */
 
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { App } from '../model/app-types.js'
@@ -16,7 +21,7 @@ const LINKS_MAX = 16
 
 export interface OperationContext {
   readonly app: App
-  /** It has admitted the request. */
+  /** The request's access, on which `admit` has already been called. */
   readonly access: Access
 }
 

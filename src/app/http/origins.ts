@@ -79,7 +79,8 @@ export class OriginPolicy {
       response['Access-Control-Allow-Headers'] = headers.get('access-control-request-headers') ?? ''
       response['Access-Control-Max-Age'] = String(PREFLIGHT_CACHE_SECONDS)
     }
-    // A form sends cookies without a preflight.
+    // Another site can submit a form with the visitor's cookies and without a preflight, although `credentials` is
+    // false. A form cannot have the content type of JSON, so that type proves that the browser has applied CORS.
     if (method === 'POST' && !isOwn && !credentials && mayBeForm) {
       const advice = 'needs Content-Type: application/json, unless cors.credentials is true'
       throw new HoldfastError('PERMISSION_DENIED', `a POST from another site ${advice}`)

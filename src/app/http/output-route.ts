@@ -1,4 +1,8 @@
-/** Serves a run's output as server-sent events. */
+/**
+ * Serves a run's output as server-sent events. The output consists of the *chunks* that its steps write with
+ * `ctx.write`, and of other events such as the start of a child run. `links` is the path from the authorized run to the
+ * descendant whose output is read, and is empty for the run itself.
+ */
 import { valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
@@ -11,7 +15,8 @@ export async function serveOutput(context: RouteContext, workflow: string): Prom
   try {
     await streamOutput(context, workflow)
   } catch (error) {
-    // After a server error, an EventSource would ask for the deleted events again forever.
+    // `COMPACTED` means that the requested events have been deleted. As a server error, it would make an EventSource
+    // ask for them again forever, whereas 410 stops it.
     const isGone = error instanceof HoldfastError && error.code === 'COMPACTED'
     throw isGone ? new HttpError(410, error.code, error.message) : error
   }
@@ -23,6 +28,7 @@ async function streamOutput({ app, exchange, access, id, query }: RouteContext, 
   await access.authorize(action)
   // A browser keeps the URL when it reconnects, so the header is the newer of the two.
   const after = exchange.request.headers.get('last-event-id') || query.get('after') || undefined
+  // The client has seen the last event. Only the status 204 keeps an EventSource from reconnecting.
   if (after === END_ID) return exchange.sendNoContent()
   const child = query.get('child') ?? undefined
   const { batches, links } = await exchange.unlessInterrupted(
@@ -39,7 +45,10 @@ async function streamOutput({ app, exchange, access, id, query }: RouteContext, 
   await sendEvents(exchange, { texts: texts(), access, action })
 }
 
-/** Consecutive chunks of a step share one event, because its framing is several times the size of a token. */
+/**
+ * Consecutive chunks of a step share one event, because a chunk is often one word, and far smaller than an event's
+ * framing.
+ */
 function formatBatch({ events, endedAs }: OutputBatch, links: readonly string[]): string {
   let text = ''
   let chunks: unknown[] = []

@@ -1,4 +1,7 @@
-/** Serves a published value of a run, once or as server-sent events. */
+/**
+ * Serves a value that a workflow has published with `ctx.publish`, once or as server-sent events. `access.admit`
+ * authenticates the caller, and `exchange.admit` checks that the server has memory for the response.
+ */
 import { valueToJson } from '../../client/data/value-json.js'
 import { createValueFormatter, END_ID, sendEvents } from './event-stream.js'
 import { authorizedRun } from './operations.js'
@@ -12,6 +15,7 @@ export async function servePublished(context: RouteContext, type: string, name: 
   await access.admit()
   await access.authorize(action)
   const format = createValueFormatter(exchange)
+  // The client has seen the last event. Only the status 204 keeps an EventSource from reconnecting.
   if (exchange.request.headers.get('last-event-id') === END_ID) return exchange.sendNoContent()
   // A stream also queries first, so that an error gets its HTTP status.
   const current = await authorizedRun(context, type, id).query(name)

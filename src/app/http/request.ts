@@ -1,3 +1,4 @@
+/** Checks and parses the untrusted parts of an HTTP request: its host, origin, id, JSON and idempotency key. */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -73,7 +74,8 @@ export function parseValue(what: string, text: string | Buffer): unknown {
   if (text.length === 0) return undefined
   try {
     if (typeof text !== 'string' && !isUtf8(text)) throw new SyntaxError('it is not UTF-8')
-    // The parser appends to strings character by character, which takes 32 bytes for each until the string is copied.
+    // The parser builds strings character by character, and V8 keeps such a string as a chain of 32 bytes per
+    // character. `structuredClone` copies it into a flat one.
     return valueFromClient(structuredClone(parseJson(text.toString())))
   } catch (error) {
     throw new HoldfastError('INVALID_ARGUMENT', `${what} can't be read as JSON: ${messageOf(error)}`)

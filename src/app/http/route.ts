@@ -1,3 +1,4 @@
+/** The types of the HTTP route table, and the check of a request's query parameters against its route. */
 import type { AppVerb } from '../../common/access/permissions.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { Schema } from '../../common/base/schema.js'
@@ -64,14 +65,18 @@ export interface RouteDescription {
   readonly stream?: 'view' | 'output'
 }
 
-/** A parameter that is ignored would look like a filter or cursor that has worked. `own` are those of the app's hooks. */
+/**
+ * Refuses a query parameter that the route does not take. If it were ignored, a misspelled filter or cursor would seem
+ * to have worked. `own` lists the parameters that the app's own code reads.
+ */
 export function expectKnownParameters(
   { description }: Route,
   query: URLSearchParams,
   own: readonly string[] = [],
 ): void {
   const { parameters = [], viewArguments, stream } = description
-  // A client that asks for patches would misread whole values, so this holds even if `own` has a parameter of this name.
+  // Earlier releases could stream patches instead of whole values. A client that still asks for them would misread the
+  // stream, so it is refused even if `own` has a parameter named `mode`.
   const mode = query.get('mode')
   if (stream === 'view' && (mode === 'patches' || mode === 'splices'))
     throw invalidArgument(

@@ -35,7 +35,10 @@ export const RUN_PERMISSIONS = {
   restart: 'repair',
 } as const satisfies Record<RunOperation, string>
 
-/** Whoever lists only a published value does not mean to let clients start runs too (decision 0171). */
+/**
+ * Returns the exposed operations. The default is `start` and `result`, unless signals, updates or published values are
+ * listed: whoever lists only those does not mean to let clients start runs too (decision 0171).
+ */
 export function operationsOf(parts: ListedParts): readonly RunOperation[] {
   const { operations, signals, updates, published } = parts
   if (operations !== undefined) return operations

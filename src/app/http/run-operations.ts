@@ -1,4 +1,8 @@
-/** How clients start runs and talk to them. HTTP routes and sockets share this, and differ only in their formats. */
+/**
+ * How clients start runs, and send them signals and updates. HTTP routes and sockets share this, and differ only in
+ * their formats. An *update* is a message whose sender waits for the answer of its handler. `access.change` authorizes
+ * an action, makes the given call, and audits it.
+ */
 
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -28,6 +32,7 @@ export interface ExposedWorkflow extends Pick<ExposeWorkflowOptions, 'priority' 
   readonly workflow: WorkflowDefinition
 }
 
+/** A request that changes the run `id`. Its idempotency key lets a retry be recognized. */
 interface Change {
   readonly id: string
   /** Its text is already scoped to the caller. */
@@ -59,8 +64,9 @@ export async function prepareStart(
   const input = await validateClientValue(access, { what: 'the input', schema: workflow.runSchemas.input }, given)
   const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
   const signalAction = message && (await prepareSignal(access, workflow, id, message))
-  // A generated id comes up again only in a repeat of the same request. With any policy, the handle of a chosen id stays
-  // with its run, so a retry that outlives that run cannot wait for the result of another caller's.
+  // The policy says whether a start may replace a run that has ended. A generated id comes up again only in a retry, so
+  // it gets none. A chosen id gets one even if that is `never`, because the handle then stays with the run that it has
+  // started. A retry that outlives that run thus cannot wait for the result of another caller's run.
   const reuseId = request.id === '' ? undefined : policy
   const signal = message && { ...message, idempotencyKey: key?.text }
   const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, signal }
@@ -175,7 +181,10 @@ async function prepareSignal(
   return { operation: 'signal', id, name, input, question }
 }
 
-/** A run recognizes a repeated change by itself. Its successor does not, so where ids are reused, their entity must. */
+/**
+ * Returns the handle for a change. A run recognizes a retried change by itself. But where ids are reused, a retry may
+ * reach the next run with that id, so the key also goes to the entity that stores all runs of the id.
+ */
 function handleFor(
   context: OperationContext,
   { workflow, reuseId = 'never' }: ExposedWorkflow,

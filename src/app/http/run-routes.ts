@@ -1,4 +1,10 @@
-/** The routes of workflows and functions. */
+/**
+ * The HTTP routes of workflows and functions, under `/-/runs/NAME`. In each, `access.admit` authenticates the caller
+ * and returns the body. A *repair* is an operation by which an operator intervenes in a run, such as `retry` or
+ * `cancel`.
+ *
+ * A `RunContext` describes both the request and the exposed workflow, so some calls pass it for both parameters.
+ */
 
 import { valueToJson } from '../../client/data/value-json.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
@@ -64,6 +70,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     },
     serve: (context) =>
       serve({ ...context, workflow, operations, priority, labels, reuseId }).catch((error: unknown) => {
+        // A rejection normally gets 409. A missing run gets 404 instead, unless the response has already started.
         if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
           throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
@@ -264,6 +271,7 @@ async function serveResult(context: RunContext): Promise<void> {
 async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: number): Promise<void> {
   const { id } = run
   const [outcome] = await Promise.allSettled([exchange.unlessInterrupted(run.result({ timeout }))])
+  // The caller may have lost its access while it was waiting.
   await access.renew({ operation: 'result', id }, 'view')
   if (outcome.status === 'fulfilled') return exchange.sendJson(200, valueToJson(outcome.value ?? null))
   const error = outcome.reason as HoldfastError | RejectedError

@@ -54,8 +54,9 @@ export function createLimitedServer(
 }
 
 /**
- * Gives the client `stallMs` of credit, which time uses up and bytes restore. It watches the socket's counter, because a
- * listener for data would take the body away from the handler.
+ * Closes a connection whose body arrives too slowly. The client starts with `stallMs` of credit. Elapsed time uses the
+ * credit up, and every `uploadBytesPerSecondMin` bytes earn back one second. This polls the socket's byte counter,
+ * because a listener for data would take the body away from the handler.
  */
 function closeIfBodyStalls(request: IncomingMessage, response: ServerResponse, { clock, limits }: ServerDeps): void {
   const { stallMs, uploadBytesPerSecondMin } = limits

@@ -66,6 +66,7 @@ export interface RequestLine {
 
 const ROUTE_METHODS = ['GET', 'HEAD', 'POST', 'PUT']
 
+/** Answers one request. An `Exchange` is that request with its response. */
 type Responder = (exchange: Exchange) => Promise<void>
 
 /**
@@ -85,6 +86,9 @@ export class HttpService {
   readonly #router = new TrieRouter<GuardedRoute>()
   readonly #exchanges = new Set<Exchange>()
   readonly #unsubscribe: (() => void) | undefined
+  /**
+   * In `lastRequests` the service is closing, but still serves what arrives on open connections, except event streams.
+   */
   #phase: 'open' | 'lastRequests' | 'closed' = 'open'
 
   constructor(deps: HttpDeps, options: HttpHandlerOptions) {

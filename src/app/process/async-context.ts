@@ -1,4 +1,10 @@
-/** Separates the async context of user code from that of its callers, and traces stray errors back to their handler. */
+/**
+ * Separates the async context (the `AsyncLocalStorage` values) of user code from that of its callers, and traces
+ * unhandled rejections back to the handler that caused them.
+ *
+ * A *handler* is user code such as a task, a consumer or an HTTP hook. It runs with a `HandlerScope` in its async
+ * context, which names it and receives its unhandled rejections.
+ */
 
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { inspect } from 'node:util'
@@ -51,6 +57,7 @@ export function containRejections(): () => void {
 function onUnhandledRejection(reason: unknown): void {
   const scope = currentHandlerScope()
   if (scope !== undefined) return scope.onUnhandledRejection(reason)
+  // The program has a listener of its own, which Node.js calls next.
   if (process.listenerCount('unhandledRejection') > 1) return
   // The rejection belongs to the rest of the program, so do what Node.js would have done without this listener.
   const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ')

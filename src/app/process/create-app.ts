@@ -1,3 +1,9 @@
+/**
+ * `createApp`, which gives the app runtime its real clock, network, TLS, watchdog and HTTP server.
+ *
+ * A *host* is a process that runs entities, workflows, tasks or consumers. Any other process only calls them. The
+ * *gateway* is the app's own HTTP server. A *runner* is the process that starts the hosts of deployed apps.
+ */
 import { randomInt, randomUUID } from 'node:crypto'
 import { connectionOf } from '../../client/connections.js'
 import { realClock } from '../../client/real-ports.js'
@@ -153,6 +159,7 @@ const WATCHDOG_MS = 2_000
 /** Call ids must differ between processes, so avoid Math.random, which programs sometimes seed or replace. */
 const random: Random = { next: () => randomInt(2 ** 32) / 2 ** 32 }
 
+/** The default logger. It prints the audit log, the lines of `ctx.log`, rejected connections, warnings and errors. */
 const consoleLogger: Logger = {
   log(level, message, fields = {}) {
     const { error, from, reason } = fields
@@ -203,7 +210,8 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
       const { close } = host.app
       host.app.close = async () => {
         await close().finally(onClosed)
-        // The program has usually lost its references to these, and they would keep the process alive.
+        // The replaced apps no longer host anything, but are still open for calls. After a hot reload the program has
+        // usually lost its references to them, and they would keep the process alive.
         await Promise.all(replaced.map(({ app }) => app.close()))
       }
       return host
@@ -235,6 +243,7 @@ export async function startApp(
   db: Holdfast,
   options: CreateAppOptions,
   limits: AppLimits,
+  /** Set only in a host that a runner has started. */
   deployment?: {
     readonly generation: number
     readonly hostName: string
@@ -262,6 +271,7 @@ export async function startApp(
   const monitoring = metricsAddress && (await loadMonitoring())
   // A deployed app is a host even if it has only routes.
   const isHost = modules.length > 0 || deployment !== undefined
+  // The names that this process's certificate must cover: none if it serves only HTTP, and null if it does not listen.
   const hosts = isHost ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)

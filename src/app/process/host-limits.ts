@@ -1,4 +1,7 @@
-/** Fits the limits of a real host to its memory. Simulated hosts use `appLimits`, so a seed does not depend on the machine. */
+/**
+ * Fits the limits of a real host to its memory. Simulated hosts use the fixed `appLimits` instead, so that the result
+ * of a seed does not depend on the machine.
+ */
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { type AppLimits, appLimits } from '../model/entity/limits.js'
@@ -17,7 +20,7 @@ function processMemoryMb(): number {
   return Math.min(totalmem(), containerBytes, getHeapStatistics().heap_size_limit) / MiB
 }
 
-/** The limits of a host that `createApp` starts. */
+/** The limits of a host that `createApp` starts. With more memory, it may hold more decoded data than by default. */
 export function hostLimits(memoryMb = processMemoryMb()): AppLimits {
   const decodedBytes = Math.floor(((memoryMb - BASE_MEMORY_MB) * MiB) / MEMORY_PER_DECODED_BYTE)
   return { ...appLimits, unpackedBytesMax: Math.max(appLimits.unpackedBytesMax, decodedBytes) }

@@ -1,3 +1,7 @@
+/**
+ * Carries the calls between an app's processes over gRPC. Each gRPC message (a *frame*) is a protobuf message with one
+ * field. That field holds *envelopes*: requests and responses that the runtime has already encoded.
+ */
 import type { Writable } from 'node:stream'
 import type grpc from '@grpc/grpc-js'
 import type { Logger } from '../../common/base/ports.js'
@@ -12,6 +16,7 @@ import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
 import type { HostConnection, HostConnectionEvents, HostListener, HostNetwork } from '../runtime/base/ports.js'
 
+/** The protobuf tag of a frame's only field, which has the number 1 and the type `bytes`. */
 const ENVELOPES = bytes(1)
 /** A connection is aborted if its peer leaves this many bytes unread. Its requests are then retried. */
 const UNSENT_BYTES_MAX = 512 * 1024 * 1024
@@ -63,6 +68,7 @@ export class GrpcHostNetwork implements HostNetwork {
   }
 }
 
+/** Either end of one connection. `abort` drops the connection without flushing it. */
 class FrameStream implements HostConnection {
   readonly #call: Writable
   readonly #abort: () => void

@@ -1,8 +1,12 @@
-/** Tells a runner whether a crash of its host would be the fault of one input, and not of the release (decision 0132). */
+/**
+ * Tells a runner (the process that supervises deployed hosts) whether its host is working on one input, such as a task
+ * or an HTTP request. If the host crashes meanwhile, the runner blames that input and not the release. Otherwise a
+ * client that can crash a host could make a good release look broken (decision 0132).
+ */
 import { writeSync } from 'node:fs'
 import type { HandlerScope } from '../runtime/base/ports.js'
 
-/** Whether the code runs for one task or one HTTP request. */
+/** Whether the code runs for one task, which has a `job`, or for one HTTP request, which sets `keepsCallerContext`. */
 export function handlesOneInput(scope: Pick<HandlerScope, 'job' | 'keepsCallerContext'> | null | undefined): boolean {
   return scope?.job !== undefined || scope?.keepsCallerContext === true
 }

@@ -1,12 +1,18 @@
 /**
- * Cleans up after a runner that was killed. Each function leaves a shell waiting on a pipe from the runner, and the
- * kernel closes that pipe however the runner ends. A handler in the child itself would not run while the child is in an
- * endless loop, and would miss the child's own subprocesses.
+ * Starts child processes that cannot outlive this process, even if it is killed with SIGKILL.
+ *
+ * Each function leaves a shell (the *guard*) reading from a pipe whose other end only this process holds. The kernel
+ * closes that pipe however this process ends, and the guard then cleans up. A handler in the child itself would not run
+ * while the child is in an endless loop, and would miss the child's own subprocesses.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 
-/** File descriptor 3 is the IPC channel, and 4 the pipe. `exec` keeps the pid, and `kill 0` means the whole group. */
+/**
+ * Starts the guard in the background, and then replaces the shell with the command, which so keeps the shell's pid. The
+ * guard ignores signals, waits until the pipe (file descriptor 4) closes, and kills its process group (`kill -9 0`). It
+ * closes its copy of the IPC channel (file descriptor 3).
+ */
 const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3>&- & exec "$@" 4<&-`
 /** Forks twice, so that the guard is no child of the command, which may wait until it has no children left. */
 const GUARDED_COMMAND = `(trap '' TERM INT HUP QUIT USR1 USR2; (read _ <&4; kill -9 0) &) >/dev/null 2>&1; exec "$@" 4<&-`

@@ -53,7 +53,8 @@ async function stopInCluster(earlier: readonly ProcessHost[], cluster: ProcessHo
   const stopped: Stoppable[] = []
   for (const host of earlier) {
     const [theirs, ours] = await Promise.all([host.cluster, cluster])
-    // If a cluster is unknown, its host is about to fail or has started late, so assume the same one.
+    // A null means that the cluster could not be reached when that host was created. The host may have connected since,
+    // and we cannot tell to which cluster, so we assume that it is ours.
     if (theirs !== ours && theirs !== null && ours !== null) continue
     const running = await host.started
     await running?.stopHosting()

@@ -1,3 +1,7 @@
+/**
+ * Keeps the code of a release (a deployed version of an app) from starting a host. That is the job of the runner, which
+ * supervises the processes of deployed apps.
+ */
 import { HoldfastError } from '../../common/base/errors.js'
 
 /** It is global, because a release may bring its own copy of this package. */

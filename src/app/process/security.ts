@@ -1,3 +1,7 @@
+/**
+ * Sets up TLS and authentication for the connections of an app's process: those that it dials to hosts, and those that
+ * it accepts. A host has no list of users, so it asks the cluster's nodes to identify whoever connects.
+ */
 import { connectionOf } from '../../client/connections.js'
 import { realClock } from '../../client/real-ports.js'
 import type { Holdfast } from '../../client/types.js'
@@ -11,6 +15,7 @@ import { Certificates } from '../../common/security/certificates.js'
 import { authenticator, formatAuthorization } from '../../common/security/credentials.js'
 import { LEASE_MS } from '../../common/security/leased-cache.js'
 
+/** The kinds of certificate with which a process may accept an app's connections. */
 const SERVERS = ['host', 'node'] as const
 
 interface AppSecurityOptions {
@@ -61,7 +66,10 @@ export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure,
 
 /**
  * Fails early if the user may not use the app. The store would reject the user too, but its error would name a key
- * instead of the missing permission. Returns the user name, or undefined if the user may host the app.
+ * instead of the missing permission.
+ *
+ * @returns The name of a user with limited access to the app, or undefined for one who may host it, and so has full
+ * access.
  */
 async function requireAppPermission(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
   const { user, permissions } = await db.auth.whoAmI()

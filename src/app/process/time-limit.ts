@@ -1,3 +1,10 @@
+/**
+ * Runs the commands and views that have blocked a host before under a time limit, so that they cannot block another
+ * (decision 0132). It uses the `timeout` of `node:vm`, which can stop even an endless loop.
+ *
+ * The time of an interrupted call is *wasted*, and two token buckets bound it. If over 10% of the host's time is
+ * wasted, the limit shrinks. If over 50% is, calls are refused without running.
+ */
 import { type Context, createContext, runInContext } from 'node:vm'
 import { resetMsgpack } from '../../client/data/values.js'
 import type { Clock } from '../../common/base/ports.js'
@@ -11,14 +18,13 @@ const LIMIT_MS_MIN = 10
 /** So that many clients together cannot stall the host, calls beyond this fail without running. */
 const REFUSAL = { wastedRatio: 0.5, burstMs: 1_000 }
 
-/** Interrupts the commands and views that have blocked a host before (decision 0132). */
 export class Interrupter {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #limitMs: number
   #context: Context | undefined
   /** The milliseconds that interrupted calls may still take before the limit shrinks. */
   readonly #credit: TokenBucket
-  /** While this is in debt, calls are refused. See `REFUSAL`. */
+  /** It gains one token per millisecond, and a wasted millisecond costs two. While it is in debt, calls are refused. */
   readonly #tolerance: TokenBucket
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, limitMs: number) {
@@ -42,6 +48,7 @@ export class Interrupter {
       return runInContext('call()', this.#context, { timeout, displayErrors: false })
     } catch (error) {
       if (Object(error).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
+      // The call may have been stopped in the middle of encoding or decoding, whose state is shared.
       resetMsgpack()
       this.#credit.take(timeout, { debtMsMax: 0 })
       this.#tolerance.take(timeout / REFUSAL.wastedRatio)

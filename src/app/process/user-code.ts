@@ -1,3 +1,10 @@
+/**
+ * Runs user code in a real process. The *watchdog*, a thread that kills the process if user code blocks it, is told
+ * what is running, and an unhandled rejection is traced to the code that caused it.
+ *
+ * There are two kinds of user code. An entity's code is synchronous. A *handler*, such as a task, a consumer or an HTTP
+ * hook, may be asynchronous, and is recognized by the `HandlerScope` in its async context.
+ */
 import { realClock } from '../../client/real-ports.js'
 import type { Logger } from '../../common/base/ports.js'
 import { type EntityKey, entityName } from '../model/entity/rows.js'
@@ -9,7 +16,10 @@ import { handlesOneInput, reportInput } from './input-report.js'
 import { Interrupter } from './time-limit.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
 
-/** The part of the watchdog's limit. By default it is well below the second after which callers try another host. */
+/**
+ * Code that has blocked a host before is interrupted after this fraction of the watchdog's limit. By default that is
+ * 250 ms, well below the one second after which callers try another host.
+ */
 const TIME_LIMIT_RATIO = 1 / 8
 
 /** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
@@ -19,6 +29,9 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly #logger: Logger
   readonly #runnerFd: number | undefined
   readonly #scopes = new WeakSet<HandlerScope>()
+  /**
+   * Removes the listener for rejections. It is null only before the first use, so a closed instance adds no listener.
+   */
   #stopContaining: (() => void) | null = null
 
   constructor(watchdog: WatchdogOptions | null, logger: Logger) {
@@ -78,7 +91,9 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   }
 }
 
-/** The scope of an entity's code. Its step is over before a promise can be rejected, so a rejection is only logged. */
+/**
+ * The scope of an entity's code. That code has returned before a rejection is noticed, so the rejection is only logged.
+ */
 class EntityScope implements HandlerScope {
   readonly timeoutMs = Number.POSITIVE_INFINITY
   readonly #logger: Logger

@@ -1,7 +1,17 @@
 /**
- * The watchdog's worker thread, started by `WatchdogThread`. It observes the main thread through shared memory (see
- * `WatchdogData`). If user code blocks that thread for too long, it records the culprit in the store and kills the
- * process.
+ * The watchdog's worker thread, started by `WatchdogThread`. If user code blocks the main thread for too long, it
+ * records the culprit in the store, so that the next host does not run it again, and kills the process.
+ *
+ * One loop watches the synchronous code of entities. A blocking call has its input *quarantined* (refused for an hour),
+ * or else its entity *suspended* (stopped until an operator resumes it). The other loop watches asynchronous
+ * *handlers*, such as tasks and consumers.
+ *
+ * The main thread describes itself in two shared arrays:
+ * - `running`: `[0]` counts entries into and exits from an entity's code, so an odd value identifies one *invocation*.
+ *   `[1]` indexes `entityTypes`, and `[2]` is the shard number. `[3]` and `[4]` are where the handler's name and its
+ *   input end in `invocationBytes`. `[5]` is 1 if a client may have chosen the input. `[6]` is the length of the
+ *   entity's id, whose code units follow.
+ * - `pulse`: `[0]` increases while the event loop runs, and `[1]` counts unfinished handlers.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
@@ -16,6 +26,7 @@ import type { Invocation } from '../runtime/base/ports.js'
 import { handlesOneInput, reportInput } from './input-report.js'
 import type { ProbeResult, WatchdogData } from './watchdog.js'
 
+/** `slow` is provisional. It is followed by `stuck` if the code reaches the limit, and by `returned` if it does not. */
 type Verdict = 'slow' | 'stuck' | 'returned'
 
 /** A quarantine expires, because the code may have been fixed, or the state may have changed. */
@@ -92,7 +103,10 @@ async function watchHandlers(): Promise<never> {
   }
 }
 
-/** The report cannot wait for the time limit, because the code may run out of memory first. */
+/**
+ * Tells the runner that supervises this host whether one input is blocking it, so that a crash is not blamed on the
+ * release. The report cannot wait for the time limit, because the code may run out of memory first.
+ */
 function reportBlocking(source: keyof typeof blockedByInput, isBlocked: boolean): void {
   if (blockedByInput[source] === isBlocked) return
   blockedByInput[source] = isBlocked
@@ -184,6 +198,7 @@ async function handleSlowInvocation(invocation: number, rssBytes: number): Promi
   const input = runningInput()
   const connected = connectToStore()
   const listing = input && listWhileAllocating(connected, { invocation, rssBytes, entity, handler: input.handler })
+  // The three waits add up to the limit: 1/20 of it in `watchEntities`, 1/5 here, and 3/4 below.
   if (await keepsRunning(invocation, limitMs / 5)) {
     const provisionalWrite = connected.then((db) => writeVerdict(db, entity, input, 'slow'))
     const isStuck = (await keepsRunning(invocation, (limitMs * 3) / 4)) && !(await isDebugged())
@@ -201,7 +216,11 @@ async function handleSlowInvocation(invocation: number, rssBytes: number): Promi
   await (await connected)?.close()
 }
 
-/** A process that runs out of memory cannot write a verdict. So the handler is listed first, and removed if it returns. */
+/**
+ * A process that runs out of memory cannot write a verdict. So as soon as an invocation has allocated much, its handler
+ * is added to the stored list of those that hosts run under a time limit. It is removed again if the invocation
+ * returns.
+ */
 async function listWhileAllocating(
   connected: Promise<Holdfast | null>,
   suspect: { invocation: number; rssBytes: number; entity: EntityKey; handler: string },

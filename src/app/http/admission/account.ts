@@ -1,3 +1,7 @@
+/**
+ * Counts what one caller, one address or the whole server uses of its quota: connections, watches, memory and the rate
+ * of calls. Each open request or socket has a `Ticket`, which charges these accounts and decides what to refuse.
+ */
 import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { MiB, type Quota, type Scope } from './client-limits.js'
 
@@ -30,6 +34,7 @@ export class Account<Member> {
   readonly scope: Scope
   readonly quota: Quota
   readonly held: Holdings = { connections: 0, watches: 0, bytes: 0 }
+  /** The open tickets that are charged to this account. */
   readonly members = new Set<Member>()
   /** By entity, and then by view. */
   readonly #feeds = new Map<string, Map<string, HeldFeed>>()
@@ -99,7 +104,10 @@ export class Account<Member> {
     return this.members.size === 0 && this.#feeds.size === 0 && this.#calls.isFull
   }
 
-  /** No input costs more than half a burst, so that a low rate does not rule it out altogether. */
+  /**
+   * Converts calls to tokens. The price is capped at half a full bucket, because under a low rate a large input could
+   * otherwise never be paid for.
+   */
   #priceMs(calls: number): number {
     return 1_000 * Math.min(BURST_SECONDS / 2, calls / this.quota.callsPerSecond)
   }

@@ -1,3 +1,7 @@
+/**
+ * Keeps an `Account` of the resources that each caller, each address and the whole server use. Each request or socket
+ * gets a `Ticket`, through which its work is charged to those accounts.
+ */
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { limitMessage } from '../../model/entity/visitor.js'
@@ -44,6 +48,7 @@ export class Admission implements Ledger {
     return this.#deps.clock.monotonicMs()
   }
 
+  /** Forgets expired usage and unused accounts, at most once in `SWEEP_INTERVAL_MS`. */
   maybeSweep(): void {
     const nowMs = this.nowMs()
     if (nowMs - this.#sweptMs < SWEEP_INTERVAL_MS) return
@@ -59,6 +64,7 @@ export class Admission implements Ledger {
     return this.#accountOf('address', address && networkOf(address))
   }
 
+  /** The anonymous visitors of one address share one account, which stands in for that of a caller. */
   accountOfClient(caller: string | null, address: string | null): Account<Ticket> {
     if (caller !== null) return this.#accountOf('caller', caller)
     return this.#accountOf('anonymous', address && networkOf(address))
@@ -70,7 +76,10 @@ export class Admission implements Ledger {
     return new HttpError(429, 'OVERLOADED', limitMessage(scope, limit, quota[limit]))
   }
 
-  /** The clients whose address is unknown may be all there are, so only the server's limits apply to them together. */
+  /**
+   * `name` is null for an unknown address. Behind a framework that tells no addresses, all clients share that account,
+   * so it has no limits, and only those of the server apply.
+   */
   #accountOf(scope: Scope, name: string | null): Account<Ticket> {
     const key = `${scope} ${name}`
     const account = this.#accounts.get(key) ?? new Account(scope, name === null ? UNLIMITED : this.quotas[scope])

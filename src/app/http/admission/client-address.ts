@@ -40,6 +40,8 @@ export class TrustedProxies {
     let address = parseHop(peer ?? '')
     if (forwardedFor === undefined) return address
     if (!this.#hasWarned && !this.includes(address) && !isLocal(forwardedFor)) this.#warn(address)
+    // Each proxy appends the address of its own client. So walk backwards for as long as the author of an entry is
+    // trusted.
     for (const hop of forwardedFor.split(',').reverse()) {
       const previous = this.includes(address) ? parseHop(hop.trim()) : null
       if (previous === null) break
@@ -66,6 +68,7 @@ export interface Hops {
 /** Names the addresses that share their limits. A client of IPv6 can use every address of its /64. */
 export function networkOf(address: string): string {
   if (!isIPv6(address)) return address
+  // An IPv4 address in IPv6 notation, such as `::ffff:10.0.0.1`, counts as that IPv4 address.
   if (address.includes('.')) return address.slice(address.lastIndexOf(':') + 1)
   const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean))
   const zeros = Array<string>(8 - head.length - tail.length).fill('0')
@@ -73,7 +76,10 @@ export function networkOf(address: string): string {
   return groups.map((group) => Number.parseInt(group, 16)).join(':')
 }
 
-/** A development server forwards only the requests of its own machine, which would share their limits anyway. */
+/**
+ * Whether all hops are on this machine, as behind a development server. They share one address anyway, so need no
+ * warning.
+ */
 function isLocal(forwardedFor: string): boolean {
   return forwardedFor.split(',').every((hop) => isLoopback(parseHop(hop.trim()) ?? ''))
 }

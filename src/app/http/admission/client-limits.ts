@@ -1,3 +1,6 @@
+/**
+ * The option `clientLimits`, and the quotas that it gives to each caller (a name from `authenticate`) and each address.
+ */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { ClientScope } from '../../model/entity/visitor.js'
 

@@ -1,4 +1,10 @@
-/** The TCP connections of a gateway, before they carry any request (decision 0131). */
+/**
+ * Limits the TCP connections of each client address to the gateway (an app's own HTTP server), before they carry any
+ * request (decision 0131).
+ *
+ * A deployed app is reached through a *runner*, which forwards TCP connections and so hides the client's address. The
+ * runner therefore starts each connection with a *preamble* of fixed length, which has a secret key and that address.
+ */
 import { timingSafeEqual } from 'node:crypto'
 import type { Server, Socket } from 'node:net'
 import type { Clock } from '../../../common/base/ports.js'
@@ -26,7 +32,7 @@ interface ConnectionsDeps {
   readonly proxyKey?: string | undefined
 }
 
-/** Finds out whose each connection is, and keeps one address from taking all of them by sending nothing. */
+/** Finds the client of each connection, and keeps one address from using up the server's connections with idle ones. */
 export class GatewayConnections {
   readonly #deps: ConnectionsDeps
   readonly #counts = new Map<string, number>()
@@ -48,7 +54,8 @@ export class GatewayConnections {
         if (!socket.destroyed) serve()
       }
       if (proxyKey === undefined) return serveClient(socket.remoteAddress)
-      // This count is separate, because a client that is at its limit may have the same address as a runner.
+      // Until its first bytes arrive, we cannot tell a runner's connection from a client's, so it counts as `silent`.
+      // With a single count, a client at its limit on a runner's machine would lock out that runner.
       const uncount = this.#count(socket, socket.remoteAddress, 'silent')
       this.#readPreamble(socket, (preamble) => {
         uncount()
@@ -146,6 +153,7 @@ function parsePreamble(preamble: Buffer, key: string): string | null {
   return preamble.toString('latin1', expected.length).trimEnd()
 }
 
+/** Wraps the server's one connection listener. `intercept` calls `serve` to pass a connection on to that listener. */
 function interceptConnections(server: Server, intercept: (socket: Socket, serve: () => void) => void): void {
   const listener = server.listeners('connection')[0] as (socket: Socket) => void
   server.off('connection', listener)

@@ -1,3 +1,8 @@
+/**
+ * Admission control for one HTTP request or socket. Its *ticket* charges up to three *accounts*, each with a quota: the
+ * server's, that of the client's address, and that of the caller. Rates are counted in *calls*, the cost of one small
+ * request. If an account runs out of memory or connections, the ticket that holds the most is *evicted* (ended).
+ */
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Visitor } from '../../model/entity/visitor.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
@@ -7,11 +12,16 @@ import { measureInput } from './input-size.js'
 
 /** A younger request is probably about to end by itself, so it is not evicted. */
 const EVICTABLE_AFTER_MS = 1_000
-/** Buffers grow without asking. A connection with large ones is dropped once a limit is exceeded by this factor. */
+/**
+ * A connection's buffers grow without being admitted. If it holds at least `bytesMin`, it is dropped once one of its
+ * accounts exceeds its memory limit by `factor`.
+ */
 const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
-/** Acknowledgements and live inputs are much cheaper than calls. */
+/**
+ * A socket may send this many messages for each call of its quota, because most, such as acknowledgements, are cheap.
+ */
 const MESSAGES_PER_CALL = 40
-/** A page of a list is read from the store, whose time no quota of a host covers. */
+/** The price of a page of a list. It is read straight from the store, so the CPU quotas of hosts do not cover it. */
 const LIST_PRICE = { calls: 4, rowsPerCall: 20, bytesPerCall: 4 * 1024 }
 
 type TicketAccount = Account<Ticket>
@@ -62,7 +72,10 @@ export class Ticket {
     return this.#accounts.some((account) => account.utilization('bytes') > OVERDRAFT.factor)
   }
 
-  /** What the hosts of entities need to apply this client's limits. Its caller must have been admitted. */
+  /**
+   * What the hosts of entities need to apply this client's CPU quotas. Its caller must have been admitted. The network
+   * is empty if the address is unknown or has no limits.
+   */
   get visitor(): Visitor {
     const { quota } = this.#addressAccount
     const network = this.address !== null && Number.isFinite(quota.memoryMb) ? networkOf(this.address) : ''
@@ -82,7 +95,7 @@ export class Ticket {
     const nowMs = this.#ledger.nowMs()
     const account = this.#ledger.accountOfClient(caller, this.address)
     if (!account.canPay(this.#paidCalls, nowMs)) {
-      // Otherwise the refused requests of one caller would use up the rate of its whole office.
+      // Otherwise the refused requests of one caller would use up the rate of everybody who shares its address.
       this.#addressAccount.refund(this.#paidCalls)
       throw this.#ledger.refuse(account, 'callsPerSecond')
     }
@@ -121,13 +134,14 @@ export class Ticket {
   chargeListBytes(bytes: number): void {
     const nowMs = this.#ledger.nowMs()
     const calls = Math.floor(bytes / LIST_PRICE.bytesPerCall)
-    // Otherwise one caller's burst of large pages would lock out its whole office.
+    // The address is not charged beyond the caller's own quota. Otherwise one caller's burst of large pages would lock
+    // out everybody who shares its address.
     const isInDebt = this.#clientAccount?.canPay(0, nowMs) === false
     if (!isInDebt) this.#addressAccount.pay(calls, nowMs)
     this.#clientAccount?.pay(calls, nowMs)
   }
 
-  /** Checks that there is memory for more work. */
+  /** Checks that the memory counted so far is within all limits, evicting heavier tickets if that is needed. */
   admitWork(): void {
     this.#makeRoom('bytes')
   }
@@ -143,7 +157,10 @@ export class Ticket {
     }
   }
 
-  /** Admits a watch, until the returned function is called. `feed` is null if the client has no say in what it watches. */
+  /**
+   * Admits a watch, until the returned function is called. `feed` is the view and arguments that a host must keep up to
+   * date for it, or null if the client cannot cause more such work by its choice of arguments.
+   */
   admitWatch(feed: Feed | null): () => void {
     for (const account of this.#accounts) {
       const limit = account.utilization('watches') >= 1 ? 'watches' : feed && account.limitOn(feed)

@@ -1,3 +1,6 @@
+/**
+ * A *list* is the part of an entity type's index that clients may read: the rows whose leading fields equal a *prefix*.
+ */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Schema } from '../../../common/base/schema.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'

@@ -1,4 +1,7 @@
-/** How a client's request becomes a query of an index. HTTP routes and sockets share this (decision 0139). */
+/**
+ * Turns a client's request for a *list* into a query of an index. A list is the part of an index whose leading fields
+ * equal a *prefix*, which the app may compute from the caller. HTTP routes and sockets share this (decision 0139).
+ */
 
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -44,7 +47,8 @@ export async function prepareList(
   access.admitListPage(limit)
   const input = await validateClientArguments(access, list, args)
   const query = { prefix: prefixFor(access, list, input), limit, reverse, cursor }
-  // The id only picks a host. It is the same for all viewers of a page, whoever they are, so that they share its feed.
+  // A watch is sent to the host of an entity id, so we make one up from the query. All viewers of the same page get the
+  // same id, so one host keeps that page up to date for all of them.
   const id = viewKeyOf({ view: index.name, args: encodeChecked('the query', query, appLimits) })
   return {
     action: { operation: 'list', id: '', name, input, isOfEntity: true, listPage: id },

@@ -1,3 +1,6 @@
+/**
+ * The HTTP route of a *list* (an exposed part of an index). It returns one page, or streams it as server-sent events.
+ */
 import { valueToJson } from '../../../client/data/value-json.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
@@ -29,7 +32,8 @@ export function listRoute(list: ListDefinition): Route {
 async function serveList(context: RouteContext, list: ListDefinition): Promise<void> {
   const { app, exchange, access, query } = context
   await access.admit()
-  // A client without the schemas cannot tell the list's own arguments from a `{ cursor }` after them.
+  // The cursor is in the parameter `cursor`, or in a `{ cursor }` at the end of `args`. A client that does not know how
+  // many arguments the list takes cannot split that object off, so the server does.
   const { args, cursor } = splitListArguments(list, parseArguments('args', query.get('args') ?? ''))
   const { action, target, read } = await prepareList(context, list, { args, cursor: query.get('cursor') ?? cursor })
   await access.authorize(action)

@@ -1,4 +1,9 @@
-/** What an endpoint is, and how it reads the fields of a request. */
+/**
+ * An *endpoint* is to a socket what a route is to HTTP. This file has its type, and reads the fields of a request.
+ *
+ * A *change* is a request with an effect, such as a command. It carries an idempotency key of the form `text@time`,
+ * where the time says how far back an entity must look for an earlier attempt.
+ */
 import type { AppVerb } from '../../../common/access/permissions.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -10,7 +15,10 @@ import type { SocketRequest } from './request.js'
 
 /** An older key would make an entity search much of its log. */
 const KEY_AGE_MS_MAX = 120_000
-/** The servers' estimates of the cluster's time differ a little. A key's time becomes the entity's, so this is tight. */
+/**
+ * How far a key's time may be in the future, since the servers' estimates of the cluster's time differ a little. An
+ * entity advances its own clock to the time of a key, so this must be small.
+ */
 const KEY_AHEAD_MS_MAX = 100
 
 /** One kind of request to one exposed name. */
@@ -22,12 +30,13 @@ export interface Endpoint {
   readonly rules: AccessRules
   /** A change waits for the one that it names as its predecessor. */
   readonly isChange?: boolean
-  /** The request is a watch of an entity that tracks presence. */
+  /** The request is a watch of an entity that tracks *presence*: the set of callers who are watching it. */
   readonly makesPresent?: boolean
   /** Gets a request that has been admitted, and returns its reply. */
   serve(request: SocketRequest): Promise<unknown>
 }
 
+/** An endpoint before the fields that it shares with the rest of its exposure are added. */
 export type OwnEndpoint = Omit<Endpoint, 'type' | 'rules'>
 
 /** The type and name have matched an endpoint, so only the id is left to validate. */
@@ -48,7 +57,9 @@ export function argumentsOf(request: SocketRequest): unknown[] {
   return expectArguments('the body', bodyOf(request))
 }
 
-/** Validates the key of a change. The text that it returns is the caller's own. */
+/**
+ * Validates the key of a change. The returned text is hashed with the caller, so the keys of two callers never collide.
+ */
 export function keyOf({ message: { key }, access }: SocketRequest): { text: string; issuedAt: number } {
   const time = typeof key === 'string' ? /^[\w-]{1,64}@(\d{1,15})$/.exec(key)?.[1] : undefined
   if (time === undefined) throw invalidArgument('the key', key, 'text@time, with the time of a frame from the server')

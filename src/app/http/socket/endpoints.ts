@@ -1,4 +1,10 @@
-/** The requests that a socket accepts. Each passes the same checks as its HTTP route. */
+/**
+ * Builds the table of *endpoints* (the kinds of request that a socket accepts) from what the app exposes, and serves
+ * those of entities. Each passes the same checks as its HTTP route.
+ *
+ * A *live* view shows an entity's second, real-time state, which callers steer with their *input*. *Presence* is the
+ * set of callers who watch an entity.
+ */
 
 import type { RequestFields } from '../../../browser/protocol.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -72,11 +78,13 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
   const { text, issuedAt } = keyOf(request)
   const args = argumentsOf(request)
   const call = await prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
+  // If the client has sent a watch before this command, the command must see its caller as present.
   if (definition.presence !== undefined) await request.session.presence.whenDelivered({ type: definition.type, id })
   try {
     return await call()
   } catch (error) {
-    // The entity commits these errors. `authorize` cannot cause them, because its own are converted.
+    // The entity has stored these errors, so a retry would get them too, and the client's next command may run. They
+    // cannot come from `authorize`, whose errors are converted to other codes.
     request.hasOutcome = error instanceof RejectedError || (error as HoldfastError).code === 'COMMAND_FAILED'
     throw error
   }

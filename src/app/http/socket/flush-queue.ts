@@ -1,6 +1,6 @@
 import type { Clock } from '../../../common/base/ports.js'
 
-/** Runs the flushes of a server's sockets at the end of the turn. One deferred call for all is cheaper than one for each. */
+/** Runs the flushes of a server's sockets after this turn of the event loop, in one deferred call for all of them. */
 export class FlushQueue {
   readonly #clock: Clock
   #flushes: (() => void)[] = []

@@ -1,4 +1,8 @@
-/** Edits a handshake before any middleware sees it, so that it looks like an ordinary request of the same page. */
+/**
+ * Edits the headers of a WebSocket handshake before any middleware sees it, so that it looks like an ordinary request
+ * of the same page. A browser cannot set headers on a handshake, so the client sends its token as an extra subprotocol,
+ * which becomes an Authorization header here.
+ */
 import type { IncomingMessage } from 'node:http'
 import { TOKEN_PREFIX } from '../../../browser/protocol.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -28,6 +32,7 @@ export function setRequestHeader(request: IncomingMessage, name: string, value: 
 function removeHeaders(request: IncomingMessage, isRemoved: (name: string) => boolean): void {
   // Both objects are derived from the raw list on first use, which must come before the list changes.
   const { headers, headersDistinct, rawHeaders } = request
+  // The raw list alternates names and values, so `at - (at % 2)` is the position of the name for both.
   request.rawHeaders = rawHeaders.filter((_, at) => !isRemoved(rawHeaders[at - (at % 2)]!.toLowerCase()))
   for (const copy of [headers, headersDistinct])
     for (const name of Object.keys(copy).filter(isRemoved)) delete copy[name]

@@ -1,3 +1,4 @@
+/** The socket requests that read or watch one page of a *list*, which is an exposed part of an index. */
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { ListDefinition } from '../lists/definition.js'
 import { prepareList, splitListArguments } from '../lists/operations.js'
@@ -19,7 +20,10 @@ async function serveQuery(request: SocketRequest, list: ListDefinition): Promise
   return read()
 }
 
-/** Unlike for a view, the client retries after an error, so that it pays for each new read. */
+/**
+ * An error ends the watch, whereas the server retries that of a view. So the client asks, and is charged, for each
+ * read.
+ */
 async function serveWatch(request: SocketRequest, list: ListDefinition): Promise<never> {
   const { action, target } = await prepareList(request, list, splitListArguments(list, argumentsOf(request)))
   await request.authorizeStream(action)

@@ -1,4 +1,8 @@
-/** The request by which a socket holds its caller's input for a live state. */
+/**
+ * Serves the `input` request of a socket. An entity's *live state* is recomputed many times a second, as in a game,
+ * from the current *input* of each caller, such as the keys that are pressed. `session.presence` carries it to the
+ * entity.
+ */
 import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityDefinition, expectId } from '../../model/entity/definition.js'
@@ -11,7 +15,7 @@ import { toWireError } from './wire-error.js'
 
 /**
  * Holds a caller's input for as long as the request is open. The client changes it with `set` messages, which need no
- * authorization of their own. An update answers the first value, and any that is refused.
+ * authorization of their own. The server answers the first value, and any invalid one, with an error or null.
  */
 export async function serveInput(request: SocketRequest, definition: EntityDefinition): Promise<void> {
   const { access, session, signal } = request
@@ -34,7 +38,10 @@ export async function serveInput(request: SocketRequest, definition: EntityDefin
   }
 }
 
-/** A refused value removes the input before it, as would a reconnect, which resends only the refused one. */
+/**
+ * Validates and encodes an input. An invalid value also removes the previous input. A reconnect would have the same
+ * effect, because the client resends only its latest value.
+ */
 function checkInput({ access: { shared } }: SocketRequest, definition: EntityDefinition, body: unknown) {
   try {
     const input = callSynchronously(shared, 'a schema', () => encodeInput(definition, valueFromClient(body)))

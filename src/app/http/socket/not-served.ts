@@ -1,3 +1,4 @@
+/** The errors for a socket request that the server does not serve. Each tells the developer what to add to `expose`. */
 import type { RequestFields } from '../../../browser/protocol.js'
 import { formatArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'

@@ -1,4 +1,7 @@
-/** The port between a session and its WebSocket, which the simulator replaces. */
+/**
+ * The interface between a `SocketSession`, which speaks our protocol, and the *transport* that provides its WebSocket.
+ * The transport is the package `ws` in production, and a fake in the simulator.
+ */
 import type { HoldfastError } from '../../../common/base/errors.js'
 
 /** The server's end of an open WebSocket. Its methods never throw, and do nothing once it has closed. */

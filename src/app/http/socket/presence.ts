@@ -1,3 +1,10 @@
+/**
+ * *Presence* is the set of callers who watch an entity. For each entity that a socket watches, the server holds a
+ * *lease*, which it renews at the entity's host while the client responds. The lease also carries the caller's *input*,
+ * which steers the entity's real-time state.
+ *
+ * The session calls `expect` when a watch arrives, and `hold` once that watch is authorized.
+ */
 import { onAbort } from '../../../common/base/abort.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { App } from '../../model/app-types.js'
@@ -59,6 +66,8 @@ export class SocketPresence {
       held.watches.delete(watch)
       if (held.watches.size > 0) return
       this.#held.delete(name)
+      // A client that has ended its watch leaves at once. One that was cut off will probably reconnect, so its lease is
+      // left to expire.
       if (watch.signal.reason === 'ended') held.lease.release()
       else held.lease.abandon()
     })
@@ -80,6 +89,7 @@ export class SocketPresence {
     if (this.#held.has(name)) await leasesOf(this.#deps.app).whenDelivered(address)
   }
 
+  /** Lets the commands that wait for this watch go ahead. Returns whether the watch was expected. */
   #onStarted(watch: Watch): boolean {
     this.#starting.get(watch)?.resolve()
     return this.#starting.delete(watch)

@@ -16,7 +16,7 @@ export type EndReason = 'ended' | 'lost'
 
 type WithBody = Pick<RequestMessage, 'body'>
 
-/** What a request needs from its session. */
+/** What a request needs from its session, which serves the whole socket. */
 export interface RequestHost {
   readonly app: App
   readonly random: Random
@@ -26,14 +26,20 @@ export interface RequestHost {
   trackMemory(bytes: number): void
 }
 
-/** One open request of a socket. */
+/**
+ * One open request of a socket. It may push any number of *updates* before its reply. The client may replace its body
+ * with `set` messages while it is open.
+ *
+ * A request with an effect, such as a command, is a *change*. The client's next change runs only once this one has an
+ * *outcome*: a final result, which a retry would get too. Without one it is refused, and the client resends both.
+ */
 export class SocketRequest {
   readonly session: RequestHost
   readonly message: RequestMessage
   readonly access: Access
-  /** Set once a change has a result that all its attempts get. */
+  /** Whether this request has an outcome. */
   hasOutcome = false
-  /** Ends the wait of the client's next change, which goes ahead if this one has an outcome. */
+  /** Ends the wait of the client's next change. That change runs if `hasOutcome` is set, and is refused otherwise. */
   releaseSuccessor = (): void => {}
   /** The error that has ended the request from outside its handler. */
   failure: unknown
@@ -149,6 +155,7 @@ export class SocketRequest {
     const growth = bytes - this.#heldBytes
     this.#heldBytes = bytes
     this.session.trackMemory(growth)
+    // This throws if the memory that has just been counted exceeds a limit.
     if (growth > 0) this.session.ticket.admitWork()
   }
 }

@@ -1,4 +1,9 @@
-/** The requests about runs that a socket accepts. */
+/**
+ * The socket requests that concern runs: starts, signals, updates, results, output, and the values of `ctx.publish`.
+ *
+ * A *change* is a request with an effect. The changes of one socket run in order. If the option `reuseId` lets a new
+ * run take the id of one that has ended, the new run is its *successor*.
+ */
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
@@ -75,7 +80,8 @@ function serveSignal(request: SocketRequest, exposed: ExposedWorkflow): Promise<
 async function serveUpdate(request: SocketRequest, exposed: ExposedWorkflow): Promise<unknown> {
   const { id, name } = targetOf(request)
   const answer = await queueUpdate(request, exposed, { id, name, data: bodyOf(request), key: keyOf(request) })
-  // The handler may be waiting for the client's next signal, which must therefore not wait for the answer.
+  // The update is queued, so let the client's next change run now. The update's handler may be waiting for that very
+  // change, such as a signal, and would otherwise never answer.
   request.hasOutcome = true
   request.releaseSuccessor()
   return answer()
@@ -88,14 +94,17 @@ async function serveQuery(request: SocketRequest): Promise<unknown> {
 }
 
 /**
- * Sends edits like the watch of a view, and replies when the run has ended. Where ids are reused, it sends an empty list of
- * edits instead, and replies once there is a successor. The client then asks again, and is authorized for that run.
+ * Watches a published value. It sends the whole value, then edits to it, and replies when the run has ended.
+ *
+ * Where ids are reused, it marks the end of the run with an empty list of edits, and replies only once there is a
+ * successor. The client then asks again, and is authorized for that run.
  */
 async function serveWatch(request: SocketRequest, { reuseId = 'never' }: ExposedWorkflow): Promise<void> {
   await request.authorizeStream(publishedActionOf(request))
   let sent: unknown
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
-    // The page's value is that of an earlier run, or from before a restore. It must drop that, as for a successor.
+    // The run has no value yet, but the page still shows one, from an earlier run or from before a restore. Act as if
+    // there were a successor, which makes the page drop its value and ask again.
     if (!hasChanged && request.updates === 0 && request.message.hasValue === true) return request.pushJson('[]', false)
     if (!hasChanged) continue
     request.hold(sizeOf(value, Number.POSITIVE_INFINITY))

@@ -1,3 +1,7 @@
+/**
+ * Accepts and closes the WebSockets of one HTTP service, each of which a `SocketSession` serves. To *move* a client is
+ * to ask it to open a new socket, perhaps to another server, before its old one is closed.
+ */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HttpHandlerOptions } from '../options.js'
@@ -78,7 +82,10 @@ export class SocketServer {
     return this.#deps.shared.isPaused() ? new HoldfastError('UNAVAILABLE', 'the app is paused') : null
   }
 
-  /** This is not an error, because a server may show to spectators what the callers of another server do. */
+  /**
+   * Only named callers count as present in an entity, so without `authenticate` nobody is. This is not an error,
+   * because a server may show to spectators what the callers of another server do.
+   */
   #warnOfAnonymousPresence(): void {
     const { endpoints, shared } = this.#deps
     const types = new Set([...endpoints.values()].filter(({ makesPresent }) => makesPresent).map(({ type }) => type))

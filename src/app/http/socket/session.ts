@@ -1,3 +1,11 @@
+/**
+ * Serves one WebSocket: it authenticates and greets the client, and then passes each numbered request to its
+ * *endpoint*, the socket's equivalent of a route. The *wire* frames the messages, and the *ticket* charges them to the
+ * client's quotas.
+ *
+ * A *change* is a request with an effect. It waits until the change before it has an *outcome*, a final result that a
+ * retry would get too. To *move* a client is to ask it to open a new socket before this one is closed.
+ */
 import {
   CLOSE_CODES,
   INPUT_LENGTH_MAX,
@@ -31,6 +39,7 @@ const HEARTBEAT_MS = 2_000
 export const MOVE_SPREAD_MS = 5_000
 /** A client that has been asked to move has this long, unless the server is stopping. */
 const MOVE_MS = 10_000
+/** A client is moved this long before its authentication expires. */
 const MOVE_BEFORE_EXPIRY_MS = 30_000
 /** The time for the closing handshake. */
 const CLOSE_MS = 1_000
@@ -112,6 +121,9 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.#onClosed()
   }
 
+  /**
+   * Charges `bytes` to the ticket, along with any change in the wire's buffers. With 0, it only recounts those buffers.
+   */
   trackMemory(bytes: number): void {
     const wireBytes = this.#isEnded ? 0 : this.wire.heldBytes
     this.ticket.trackMemory(bytes + wireBytes - this.#wireBytes)
@@ -207,7 +219,10 @@ export class SocketSession implements SocketEvents, RequestHost {
     }
   }
 
-  /** A request holds the last such body without counting its memory, so it must be small. */
+  /**
+   * Handles a `set` message, which replaces the body of an open `input` request. The request holds that body without
+   * counting its memory, so it must be small.
+   */
   #setBody({ n, body }: RequestMessage, length: number): void {
     const request = this.#requests.get(n)
     if (request?.message.op !== 'input') return

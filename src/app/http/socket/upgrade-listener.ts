@@ -10,6 +10,7 @@ import type { UpgradeArguments } from './ws-port.js'
  * such as those of `ws` and socket.io, would otherwise accept or destroy a socket that is not meant for them.
  */
 export function interceptUpgrades(server: EventEmitter, take: (upgrade: UpgradeArguments) => boolean): void {
+  // Node's HTTP server adds its parser as the first listener when it is created.
   const [parseConnection] = server.listeners(server instanceof TlsServer ? 'secureConnection' : 'connection')
   const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
   server.emit = (event: string, ...args: unknown[]) =>
@@ -17,7 +18,9 @@ export function interceptUpgrades(server: EventEmitter, take: (upgrade: UpgradeA
   // Without a listener, Node emits no upgrades, and serves them as ordinary requests.
   server.on('upgrade', (...upgrade: UpgradeArguments) => {
     // Fastify forwards the upgrades of its further addresses with the `emit` that it found when it started to listen.
+    // Those bypass the patch above, so they are offered to `take` here.
     if (take(upgrade) || server.listenerCount('upgrade') > 1) return
+    // Nobody wants the upgrade, so serve it as an ordinary request, as Node would have without this listener.
     const [request, socket, head] = upgrade
     if (parseConnection === undefined) return void socket.destroy()
     rewindWithoutUpgrade(request, socket, head)

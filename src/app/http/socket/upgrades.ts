@@ -22,7 +22,7 @@ import { openWebSocket, type UpgradeArguments } from './ws-port.js'
 export const SOCKET_PATH = '/-/socket'
 /** Tells the route which handshake a request stands for. A header survives a framework's conversion to `Request`. */
 const ID_HEADER = 'holdfast-upgrade'
-/** The property of a server that lists the handlers which are attached to it. */
+/** The property of a server that lists its *handlers*: the `SocketUpgrades` of each HTTP service attached to it. */
 const ATTACHED = Symbol.for('holdfast.socketUpgrades')
 
 interface UpgradeDeps {
@@ -205,7 +205,10 @@ class PendingUpgrade {
     handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol }, this.#cookieLines())
   }
 
-  /** Middleware that has not seen the visitor's cookies would replace them with those of a new session. */
+  /**
+   * Returns the Set-Cookie lines that middleware has written. They are dropped if the visitor's cookies were hidden
+   * from it, because it would then have started a new session, whose cookie would replace the real one.
+   */
   #cookieLines(): string[] {
     const [head] = this.#responseStart.split('\r\n\r\n', 1)
     return this.#allowsCredentials ? head!.split('\r\n').filter((line) => /^set-cookie:/i.test(line)) : []

@@ -14,8 +14,9 @@ const BACKOFF = { initialMs: 100, maxMs: 1_000 }
 const VIEW_FAILURES = ['COMMAND_FAILED', 'TOO_LARGE', 'INVALID_ARGUMENT', 'NOT_FOUND']
 
 /**
- * Keeps a watch open while its view rejects or fails, because the next change or deploy may end that. The server retries,
- * and not the client, so that the caller stays present meanwhile.
+ * Keeps a watch open while its view rejects or fails, because the next change or deploy may end that. The server
+ * retries, and not the client, because ending the watch would remove the caller from the entity's presence (its set of
+ * watchers).
  *
  * @param follow - Sends the view's updates, starting with its whole value, until the view fails or the app closes.
  */
@@ -27,6 +28,7 @@ export async function followWithRetries(request: SocketRequest, follow: () => Pr
     if (error === null) break
     await access.expectValid()
     await request.untilWritable()
+    // Send the error, unless it is the same as last time and no value has been sent in between.
     const summary = () => [request.updates, error.code, error.message, (error as RejectedError).details]
     if (!isEqualValue(reported, summary())) request.push({ body: null, error: toWireError(access.shared, error) })
     reported = summary()

@@ -1,3 +1,8 @@
+/**
+ * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or *edits*
+ * to the previous one, as JSON text. A *live* view shows an entity's real-time state, which changes many times a
+ * second.
+ */
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
@@ -22,7 +27,7 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       sender.add(change)
-      // The watch is left out of the polls meanwhile, and then skips to the newest value.
+      // While this waits, no changes are fetched for the watch. Afterwards it skips to the newest value.
       if (session.wire.isCongested && sender.isFull) await request.untilWritable()
     }
   } finally {
@@ -48,7 +53,10 @@ class EditSender {
     this.#isLive = isLive
   }
 
-  /** Old frames of a live view are of no use, so it does not ask for more. */
+  /**
+   * Whether to stop taking changes until the congestion ends. A live view always stops, since only its newest value
+   * matters.
+   */
   get isFull(): boolean {
     return this.#isLive || this.#backlog.length > BACKLOG_RATIO_MAX * this.#valueLength
   }
@@ -58,7 +66,8 @@ class EditSender {
     const isWaiting = this.#backlog !== ''
     if (change.isReplacement) this.#valueLength = edits.length
     this.#backlog = isWaiting && !change.isReplacement ? `${this.#backlog},${edits}` : edits
-    // Only a live state can go back.
+    // A host that has started the view anew may have restored the live state from a checkpoint. The value can then be
+    // older than the last one, which the client must be told. A durable view never goes back.
     this.#isReset ||= this.#isLive && change.isNewFeed
     if (!this.#request.session.wire.isCongested) return this.#flush()
     this.#request.hold(this.#backlog.length)

@@ -1,3 +1,10 @@
+/**
+ * The framing and flow control of one WebSocket. Messages are lines of JSON, which are packed into *frames* that start
+ * with a number. In a client's frame, that number is how many frames it has received, which *acknowledges* them. In a
+ * server's frame it is the time if the server asks for an acknowledgement, and otherwise 0.
+ *
+ * The socket is *congested* while acknowledgements lag, and streams then wait.
+ */
 import {
   CLOSE_CODES,
   FrameReader,
@@ -59,6 +66,7 @@ export class Wire {
   readonly #unacknowledged: SentFrame[] = []
   /** Callbacks that wait for the congestion to end, oldest first. */
   readonly #waiters = new Set<() => void>()
+  /** The number of frames that the client has acknowledged. */
   #acknowledged = 0
   #unacknowledgedLength = 0
   /** When the last frame that asks for an acknowledgement was sent, and the length of the frames after it. */
@@ -67,10 +75,13 @@ export class Wire {
   #outgoing = ''
   /** When the client last acknowledged a frame, or sent more of a long message, behind which its acknowledgements queue. */
   #progressMs: number
+  /** When the incomplete message in `#reader` started to arrive. */
   #partialSinceMs = 0
-  /** The socket has been read between these two heartbeats, so a frame that is read now has arrived after the first. */
+  /**
+   * The times of the last two heartbeats. The event loop has read the socket between them, so a frame that is read now
+   * must have arrived after `previousMs`.
+   */
   #heartbeats = { previousMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY }
-  /** The time at which the messages read so far are within the rate limit. */
   /** A token is one millisecond's worth of messages, so a burst may use the rate of one second. */
   readonly #messages = new TokenBucket({ capacity: 1_000, tokensPerMs: 1 })
   #cancelPause: (() => void) | null = null
@@ -200,7 +211,10 @@ export class Wire {
     }
   }
 
-  /** On a slow link, acknowledgements lag far behind, so the age of their frames alone would make the client seem gone. */
+  /**
+   * Notes that the client has just sent something, which proves that it was there at the previous heartbeat. The send
+   * time of an acknowledged frame is such a proof too, but on a slow link it is so old that the client would seem gone.
+   */
   #onProgress(nowMs: number): void {
     this.#progressMs = nowMs
     this.aliveAtMs = Math.max(this.aliveAtMs, this.#heartbeats.previousMs)

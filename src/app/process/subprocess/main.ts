@@ -1,4 +1,7 @@
-/** The entry point of a subprocess, which runs attempts of an isolated task, one at a time. */
+/**
+ * The entry point of a subprocess, which runs the attempts of an *isolated* task (one that must not share its host's
+ * process), one at a time. The host first sends `load`, and then one `run` for each attempt.
+ */
 
 import { writeFileSync } from 'node:fs'
 import { format, inspect } from 'node:util'
@@ -105,8 +108,13 @@ async function run({ task, args, fields, keys, traceparent }: RunRequest): Promi
   return (traceparent === undefined ? call() : runInTrace(traceparent, call)).finally(close)
 }
 
+/**
+ * Implements `ctx.progress` and `ctx.write` for one attempt, by sending messages to the host. Each chunk is sent at
+ * once. Progress is sent at most every `PROGRESS_INTERVAL_MS`, with the newest checkpoint.
+ */
 function noticeSender() {
   const chunks = new ChunkEncoder()
+  /** The newest checkpoint that has not been sent. */
   let value: Uint8Array | undefined
   let timer: NodeJS.Timeout | undefined
   let sentMs = Number.NEGATIVE_INFINITY

@@ -1,3 +1,4 @@
+/** Sets up the subprocesses for a host's *isolated* tasks, which are those that must not share the host's process. */
 import { pathToFileURL } from 'node:url'
 import { connectionOf } from '../../../client/connections.js'
 import type { Holdfast } from '../../../client/types.js'
@@ -12,7 +13,10 @@ interface IsolationOptions extends Partial<LoadRequest['app']> {
   readonly name: string
   readonly modules: readonly object[]
   readonly isolatedModule?: string | undefined
-  /** The memory limit of a deployed host. Its module is its bundle, which needs no check and exports every task. */
+  /**
+   * The memory limit of a deployed host, and undefined in any other. The `isolatedModule` of a deployed host is the
+   * bundle of its release, which exports every task and so needs no trial load.
+   */
   readonly hostMemoryMb: number | undefined
 }
 
@@ -23,6 +27,8 @@ interface IsolationOptions extends Partial<LoadRequest['app']> {
  */
 export async function openSubprocessPool(db: Holdfast, options: IsolationOptions): Promise<SubprocessPool | undefined> {
   const { name, timeout, insecure, tracing, modules, isolatedModule, hostMemoryMb } = options
+  // A subprocess has imported `isolatedModule`, and that module calls `createApp` with definitions. The host puts the
+  // module's name in front of this message, which is what its "it" refers to.
   if (modules.length > 0 && IS_SUBPROCESS in globalThis)
     throw new HoldfastError(
       'INVALID_ARGUMENT',
@@ -30,6 +36,8 @@ export async function openSubprocessPool(db: Holdfast, options: IsolationOptions
     )
   const isolated = [...tasksIn(modules).values()].filter(({ isolation }) => isolation !== null)
   const tasks = isolated.map(({ id }) => id)
+  // A deployed host needs a pool even without isolated tasks, because it also isolates tasks that may have crashed a
+  // host.
   if (tasks.length === 0 && hostMemoryMb === undefined) return undefined
   if (isolatedModule === undefined) {
     const advice = "name the file that exports it, as in isolatedModule: import.meta.resolve('./tasks.js')"

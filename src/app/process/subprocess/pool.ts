@@ -1,3 +1,8 @@
+/**
+ * Runs the attempts of *isolated* tasks in subprocesses, which can be killed at a time or memory limit, and keeps idle
+ * subprocesses for reuse. A deployed host also isolates *suspects*: ordinary tasks that were lost with their host
+ * repeatedly, and may be what crashes it.
+ */
 import { AsyncResource } from 'node:async_hooks'
 import { availableParallelism } from 'node:os'
 import type { HoldfastError } from '../../../common/base/errors.js'
@@ -21,6 +26,7 @@ export class SubprocessPool implements TaskIsolation {
   readonly cores = availableParallelism()
   readonly isolatesSuspects: boolean
   readonly #loadRequest: () => LoadRequest
+  /** The memory limit for a suspect, which declares none itself. Undefined if this host does not isolate suspects. */
   readonly #suspectMemoryMb: number | undefined
   readonly #all = new Set<Subprocess>()
   readonly #idle = new Map<Subprocess, { readonly task: string; readonly timer: NodeJS.Timeout }>()
@@ -47,7 +53,7 @@ export class SubprocessPool implements TaskIsolation {
     const { signal, log, progress, write, db: _db, app: _app, ...fields } = context
     const reused = this.#takeIdle(task.id)
     const subprocess = reused ?? this.#spawn(task)
-    // A runner's log takes the run and task from the async context.
+    // A deployed host labels each log line with the run and task in the async context, so keep that of this attempt.
     subprocess.onNotice = AsyncResource.bind((notice: Notice) => {
       if (notice.kind === 'log') log[notice.level](notice.text, notice.fields)
       else if (notice.kind === 'progress') progress(notice.value && decode(notice.value))
@@ -110,7 +116,7 @@ export class SubprocessPool implements TaskIsolation {
   }
 }
 
-/** Returns a function that stops the forwarding. */
+/** Passes an abort on to the subprocess, and kills it after a grace period. Returns a function that stops this. */
 function forwardAbort(signal: AbortSignal, subprocess: Subprocess): () => void {
   let timer: NodeJS.Timeout | undefined
   const onAbort = () => {
@@ -126,7 +132,10 @@ function forwardAbort(signal: AbortSignal, subprocess: Subprocess): () => void {
   }
 }
 
-/** The handler has already gone on, so it cannot be told that the host has no room for its chunk. */
+/**
+ * Passes on a chunk of `ctx.write`. In the subprocess that call has already returned, so it cannot throw if the host
+ * has no room for the chunk. The subprocess is killed instead, which fails the attempt.
+ */
 function forwardChunk(chunk: Uint8Array, write: (chunk: unknown) => void, subprocess: Subprocess): void {
   try {
     write(decode(chunk))

@@ -66,10 +66,11 @@ export function decodeMessage<T extends ToSubprocess | FromSubprocess>(line: str
   return deserialize(Buffer.from(line, 'base64'))
 }
 
-/** The classes that decide what becomes of a step. */
+/** The runtime tests for these classes to decide whether a step is retried, skipped or failed, so they must survive. */
 const ERROR_CLASSES = [NonRetryableError, SkipBranch, RetryAfter, UnstorableResultError]
 
 interface PackedError extends TaskFailure {
+  /** The position of the error's class in `ERROR_CLASSES`, or -1 for any other class. */
   readonly classIndex?: number
 }
 

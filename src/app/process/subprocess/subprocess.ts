@@ -16,12 +16,16 @@ import {
 } from './protocol.js'
 
 const SAMPLE_INTERVAL_MS = 100
-/** A process that left the group may keep the pipes open for ever. */
+/**
+ * How long to wait for the last output after an exit. A descendant that left the group may keep the pipes open for
+ * ever.
+ */
 const OUTPUT_TIMEOUT_MS = 1_000
 /** The options of Node.js that affect how modules load. Others, such as `--eval` or `--inspect`, must not be inherited. */
 const LOADER_OPTION =
   /^(-r|-C|--(import|require|loader|conditions|preserve-symlinks|disable-warning|experimental-[\w-]+))(=|$)/
 
+/** A message from the subprocess that does not answer a request. */
 export type Notice = Extract<FromSubprocess, { kind: 'log' | 'progress' | 'chunk' }>
 
 /** The host's side of one subprocess. The subprocess and its descendants end when the host does, however that happens. */
@@ -32,6 +36,7 @@ export class Subprocess {
   onNotice: (notice: Notice) => void = () => {}
   readonly #process: ChildProcess
   #pending: { resolve(value: Uint8Array | undefined): void; reject(error: Error): void } | null = null
+  /** Why the process has ended, or is being killed. The first reason counts. */
   #death: Error | null = null
 
   constructor(memoryMb: number) {
@@ -119,6 +124,7 @@ export class Subprocess {
   }
 }
 
+/** Returns this process's loader options. An argument without a dash is the value of the option before it. */
 function loaderOptions(): string[] {
   return process.execArgv.filter((arg, at, all) => LOADER_OPTION.test(arg.startsWith('-') ? arg : (all[at - 1] ?? '')))
 }
