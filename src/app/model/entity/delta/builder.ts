@@ -1,3 +1,12 @@
+/**
+ * Derives the *delta* of a reducer that has changed a state in place. A delta has one of these forms (see format.ts):
+ * - Anything but an array is simply the new value. `replacementBy` wraps a new value that may be an array.
+ * - `[edit, key, delta, key, delta, …]` changes some keys of a *container*: an object, array, map or set.
+ * - `[rearrange, start, length, pieces, …edits]` rebuilds a span of an array from old and new items.
+ * - `[splice, start, end, inserted]` replaces a part of a string or of bytes.
+ *
+ * The old state no longer exists, so its values come from the *undo log* of each container that the reducer wrote to.
+ */
 import { isBuffer } from '../../../../client/data/buffers.js'
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { type DeltaCost, DeltaTag, type Edits, moveCost, REMOVAL, replacementBy, spliceCost } from './format.js'
@@ -11,7 +20,10 @@ const SPLICE_LENGTH_MIN = 32
 
 /** How a reducer has used one container of the state. */
 export interface Usage {
-  /** Includes every key whose object the reducer may have changed. */
+  /**
+   * Has every key under which the reducer may have changed something, however deep. The values are ignored here. Null
+   * if there is no such key.
+   */
   readonly usedKeys: ReadonlyMap<unknown, unknown> | null
   /** Null if the reducer has not written to the container itself. */
   readonly undoLog: UndoLog | null
@@ -26,9 +38,9 @@ export interface ReducerTrace {
 }
 
 /**
- * Derives the delta of a reducer that has changed a state in place. It visits only what the reducer has used or stored.
- * A container that was replaced is compared with its successor, so `s.list = [...s.list, item]` gives as small a delta
- * as `s.list.push(item)`. An object that moves to another container is stored again.
+ * Visits only what the reducer has used or stored. A container that was replaced is compared with its successor, so
+ * `s.list = [...s.list, item]` gives as small a delta as `s.list.push(item)`. An object that moves to another container
+ * is stored again.
  */
 export class DeltaBuilder {
   readonly #trace: ReducerTrace
@@ -64,6 +76,7 @@ export class DeltaBuilder {
   }
 
   #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
+    // The old entries of a cleared map or set are unknown, so it is stored whole.
     if (undoLog?.wasCleared) return container
     if (undoLog?.itemsBeforeMove) return this.#moved(undoLog.itemsBeforeMove, container as unknown[], usedKeys)
     if (Array.isArray(container)) return this.#arrayChangedInPlace(container, { usedKeys, undoLog })
@@ -72,6 +85,7 @@ export class DeltaBuilder {
       if (!undoLog?.originals.has(key)) this.#addInnerEdit(edits, key, valueAt(container, key))
     }
     for (const [key, { existed, value, wasRemoved }] of undoLog?.originals ?? []) {
+      // A key that was removed and added again gets both edits, so that a load moves it to the end too.
       if (existed && wasRemoved) edits.push(key, REMOVAL)
       if (!hasKey(container, key)) continue
       if (existed && !wasRemoved) this.#addEdit(edits, key, value, valueAt(container, key))
@@ -86,7 +100,8 @@ export class DeltaBuilder {
     const oldLength = undoLog?.length ?? array.length
     const start = written[0] ?? 0
     const end = (written.at(-1) ?? -1) + 1
-    // A loop that moves items, or `copyWithin`, overwrites every item of a span, mostly with its neighbours.
+    // A loop that moves items, or `copyWithin`, overwrites a span with its own items. So if over half of the span
+    // `[start, end)` was written, look for moved items instead of storing each write.
     const mayHaveMoved = written.length > 1 && start < oldLength && 2 * written.length > end - start
     const edits: Edits = []
     for (const key of usedKeys?.keys() ?? []) {
@@ -120,15 +135,23 @@ export class DeltaBuilder {
       if (typeof key === 'number' && (key < start || key >= end)) this.#addInnerEdit(edits, key, array[key])
     }
     if (start === end && length === before.length) return editDelta(edits)
+    // Only the span `[start, end)` is rebuilt, but its items may come from any old position from `start` on.
     return this.#rearranged(before.slice(start), array.slice(start, end), { start, length }, edits)
   }
 
-  /** `before` and `after` are the items from `start` on that may differ, and `length` is that of the whole array. */
+  /**
+   * Returns the delta that overwrites an array's items from `start` on with `after`, copying from `before` where it
+   * can. `before` has old items from `start` on, `length` is the array's new length, and `edits` are those outside the
+   * span.
+   */
   #rearranged(before: unknown[], after: unknown[], { start, length }: { start: number; length: number }, edits: Edits) {
     const pieces = piecesOf(before, after, start)
-    // These numbers are pairs of an old index and a count. See `Pieces`.
+    // `pieces` mixes arrays of new items with pairs of numbers. Each pair is the old index and the count of copied
+    // items.
     const runs = pieces.filter((piece) => typeof piece === 'number')
+    // Nothing of the old array is left.
     if (runs.length === 0 && after.length === length) return replacementBy(after)
+    // The reducer may also have changed something inside a copied item. Edits apply first, so they use old indexes.
     for (let run = 0; run < runs.length; run += 2) {
       const from = runs[run]!
       for (let at = from; at < from + runs[run + 1]!; at++) this.#addInnerEdit(edits, at, before[at - start])
@@ -137,7 +160,10 @@ export class DeltaBuilder {
     return [DeltaTag.rearrange, start, length, pieces, ...edits]
   }
 
-  /** Compares two objects, maps or sets. Edits can only append keys, so another order of the keys replaces the whole. */
+  /**
+   * Compares an object, map or set with another that has replaced it. The new one is stored whole if half of the old
+   * keys are gone, or if the keys have another order, which edits cannot express because they only append keys.
+   */
   #replaced(before: object, after: object): unknown {
     const oldKeys = keysOf(before)
     const newKeys = keysOf(after)
@@ -154,6 +180,7 @@ export class DeltaBuilder {
     return editDelta(edits)
   }
 
+  /** Compares a date or bytes with their successor. */
   #leafDelta(before: Date | Uint8Array, after: object): unknown {
     if (before === after) return UNCHANGED
     if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after
@@ -183,6 +210,7 @@ function editDelta(edits: Edits): unknown {
   return edits.length === 0 ? UNCHANGED : [DeltaTag.edit, ...edits]
 }
 
+/** Returns a span of an array as it was before the reducer. */
 function originalItems(array: readonly unknown[], undoLog: UndoLog | null, span: { start: number; end: number }) {
   if (undoLog?.itemsBeforeMove) return undoLog.itemsBeforeMove.slice(span.start, span.end)
   const items: unknown[] = []

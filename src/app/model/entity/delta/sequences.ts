@@ -1,4 +1,7 @@
-/** Finds what two versions of an array, a string or bytes have in common, in linear time. */
+/**
+ * Finds what two versions of an array, a string or bytes have in common, so that a stored change can leave that out. It
+ * takes linear time, and need not find the best answer.
+ */
 import { DeltaTag, type Pieces } from './format.js'
 
 /** An item that occurs more often than this is looked for only in its first places. */
@@ -9,8 +12,11 @@ const SEARCHES_MAX = 16
 const BLOCK_LENGTH = 512
 
 /**
- * Describes `after` as runs of `before` and new items. Items match only if they are identical. This is greedy, as in
- * LZ77, and so finds an insertion, a removal, a sliding window or a moved item, but not always the shortest result.
+ * Describes `after` as runs of `before` and new items. For example, from `[a, b, c]` to `[b, c, x]` it returns `[1, 2,
+ * [x]]`: copy two items from index 1, and then add `x`.
+ *
+ * Items match only if they are identical. This is greedy, as in LZ77, and so finds an insertion, a removal, a sliding
+ * window or a moved item, but not always the shortest result.
  *
  * @param offset - The index of the first item of `before` in the whole array.
  */
@@ -36,7 +42,9 @@ export function piecesOf(before: readonly unknown[], after: readonly unknown[], 
   return pieces
 }
 
-/** Most changes have only a few pieces, so this searches at first, and builds an index only for many. */
+/**
+ * Finds the positions of an item. Most changes need few searches, so it scans at first, and only later builds an index.
+ */
 class ItemFinder {
   readonly #items: readonly unknown[]
   #searches = 0
@@ -48,6 +56,7 @@ class ItemFinder {
 
   placesOf(item: unknown): readonly number[] {
     this.#searches++
+    // `indexOf` never finds NaN, but a Map does.
     if (this.#searches <= SEARCHES_MAX && !Number.isNaN(item)) return this.#search(item)
     this.#index ??= occurrencesIn(this.#items)
     return this.#index.get(item) ?? []

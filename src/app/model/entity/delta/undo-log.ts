@@ -1,3 +1,8 @@
+/**
+ * A reducer changes an entity's state in place. An undo log keeps the values that it overwrites, so that the change can
+ * afterwards be computed and stored. The proxies around the state keep one log for each container that is written to.
+ */
+
 /** What one key of a container held before a reducer first wrote to it. */
 export interface Original {
   readonly existed: boolean
@@ -35,6 +40,9 @@ export class UndoLog {
     this.length = Array.isArray(container) ? container.length : 0
   }
 
+  /**
+   * Call before an assignment. Shortening an array through `length` counts as a write to each item that it cuts off.
+   */
   onSet(key: unknown, value: unknown): void {
     const container = this.#container
     if (Array.isArray(container)) {
@@ -50,6 +58,7 @@ export class UndoLog {
     this.originals.set(key, original)
   }
 
+  /** Call before a method such as `shift` or `sort` moves items. It reconstructs the original array, once. */
   onMove(): void {
     if (this.itemsBeforeMove !== null) return
     const items = (this.#container as unknown[]).slice(0, this.length)

@@ -1,4 +1,10 @@
-/** The registry's list of one entity type's indexes, and its transitions (decision 0135). */
+/**
+ * The *catalog* is the stored list of one entity type's indexes, which every shard of that type follows (decision
+ * 0135). Each `with…` function returns a changed catalog.
+ *
+ * A *release* is one version of the app's code, and a *signature* is the text that identifies an index's declaration.
+ * The indexes of the previous release are maintained too, so that a rollback finds them complete.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isEqualValue } from '../equality.js'
 import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
@@ -17,7 +23,7 @@ export interface RegisteredIndex extends IndexSpec {
 
 /** What the catalog knows of the code that a host runs. */
 export interface IndexRelease {
-  /** Null for a self-managed host. */
+  /** The number of the deploy. Null for a host that a program has started with `createApp`. */
   readonly generation: number | null
   readonly schemaVersion: number
   readonly signatures: readonly string[]

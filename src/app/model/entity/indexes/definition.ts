@@ -1,3 +1,8 @@
+/**
+ * Validates the indexes that an entity type declares. An index sorts entities by the state fields in `on`, and also
+ * returns those in `include`. A field is a path such as `seller.country`. The only sample of a state is the result of
+ * `initialState`, so paths are checked against that, as far as it shows a shape.
+ */
 import { expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { expectIdentifier, fieldList } from '../../../../common/base/index-keys.js'
 import { isRecord } from '../equality.js'
@@ -53,7 +58,10 @@ export function findUnknownField({ on, include }: IndexSpec, initialState: Initi
   return null
 }
 
-/** Follows a path as far as the initial state shows its shape, and returns what was expected instead. */
+/**
+ * Returns null if the path may be valid, and otherwise the "expected …" part of an error. `mayCross` says whether the
+ * path may lead into the items of an array, set or map.
+ */
 function whyUnknown(state: unknown, names: readonly string[], { mayCross }: { mayCross: boolean }): string | null {
   if (names.includes('')) return 'names that are separated by single dots'
   let value = state
@@ -62,6 +70,7 @@ function whyUnknown(state: unknown, names: readonly string[], { mayCross }: { ma
     if (isCollection(value)) return mayCross ? null : 'a path that crosses no array, set or map; include all of it'
     if (!isRecord(value)) return `a path that ends before ${name}, because only objects have fields`
     const known = Object.keys(value)
+    // An empty nested object may be used as a dictionary, whose keys come later.
     if (known.length === 0 && value !== state) return null
     if (!known.includes(name))
       return `one that initialState has (${known.join(', ')}); give an optional field the initial value null or undefined`

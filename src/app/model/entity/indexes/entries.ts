@@ -1,4 +1,9 @@
-/** Computes the index entries of one entity's state. */
+/**
+ * Computes the index entries of one entity's state. An entity has one *entry* in an index for each distinct combination
+ * of the fields in `on`, so it has several if a field is in an array. Each entry also carries the fields in `include`.
+ *
+ * A state *fits* an index if its values can be keys and are within the limits below.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { hasMissingValue, keyValues } from '../../../../common/base/index-keys.js'
 import { encodeTuple } from '../../../../common/base/tuple.js'
@@ -31,12 +36,14 @@ export type EntriesOrError = Entries | HoldfastError
 export class EntryCache {
   readonly #state: { readonly value: unknown }
   readonly #known = new Map<IndexSpec, EntriesOrError>()
+  /** The indexes that the stored state did not fit, and for which `expectFit` therefore does not throw. */
   #unfit: readonly IndexSpec[] = []
 
   constructor(state: { readonly value: unknown }) {
     this.#state = state
   }
 
+  /** Takes the delta of a reducer. Unless that only edits some top-level fields, all entries are forgotten. */
   onChanged(encodedDelta: Uint8Array): void {
     const delta = decode<unknown>(encodedDelta)
     const isEdit = Array.isArray(delta) && delta[0] === DeltaTag.edit && !isCollection(this.#state.value)
@@ -62,7 +69,10 @@ export class EntryCache {
     })
   }
 
-  /** Notes which indexes a stored state does not fit. It may be older than they are, and its commands must still work. */
+  /**
+   * Notes which indexes the state does not fit. A stored state may be older than an index, and its commands must still
+   * work, because only they can correct it.
+   */
   tolerateUnfit(specs: readonly IndexSpec[]): void {
     const results = this.entriesOf(specs)
     this.#unfit = specs.filter((_, at) => results[at] instanceof HoldfastError)
@@ -77,6 +87,7 @@ export class EntryCache {
   expectFit(specs: readonly IndexSpec[]): void {
     for (const [at, result] of this.entriesOf(specs).entries())
       if (result instanceof HoldfastError && !this.#unfit.includes(specs[at]!)) throw result
+    // Once the state fits an index, it must keep fitting it.
     if (this.#unfit.length > 0) this.tolerateUnfit(specs)
   }
 }
@@ -100,7 +111,8 @@ function distinctValues({ on }: IndexSpec, state: unknown): Map<string, unknown[
   const byKey = new Map<string, unknown[]>()
   for (const values of valuesAt(state, on)) {
     if (hasMissingValue(values)) continue
-    // The values are nested as in the stored key, whose depth is limited. The slice drops the brackets again.
+    // Nest the values as the stored key does, so that the limit on nesting applies here too. The slice drops the two
+    // bytes that open and close the nested tuple.
     const key = encodeTuple([keyValues(on, values)]).slice(1, -1)
     if (key.length > KEY_BYTES_MAX) {
       // Clients see this message, so it quotes nothing of the state.

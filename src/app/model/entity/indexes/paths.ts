@@ -15,7 +15,10 @@ export function isCollection(value: unknown): value is Collection {
   return Array.isArray(value) || value instanceof Set || value instanceof Map
 }
 
-/** Yields the values of the fields: once, or once for each item of the collection that some of them lead to. */
+/**
+ * Yields the values of the fields: once, or once for each item of the collection that some of them lead to. For the
+ * fields `['status', 'bids.user']`, it might yield `['open', 'ann']` and `['open', 'bob']`.
+ */
 export function* valuesAt(state: unknown, fields: readonly string[]): Generator<unknown[]> {
   const stops = fields.map((field) => follow(state, field.split('.')))
   const values = stops.map(({ value }) => value)

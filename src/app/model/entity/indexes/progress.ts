@@ -1,4 +1,11 @@
-/** What a shard's record says about its indexes, and the transitions of that. */
+/**
+ * How far one shard has got with the indexes of its entity type. This is stored in the shard's record, and each `with…`
+ * function returns a changed copy. The *catalog* lists the indexes that all shards should have.
+ *
+ * A *build* adds the shard's existing entities to a new index, in the order of their ids. A *refresh* recomputes the
+ * entries of all entities, because new code may load a stored state differently, as through a migration. The *owner*,
+ * the host that runs the shard, does both in the background, and *maintains* an index by updating it with each commit.
+ */
 import { type IndexCatalog, isCurrentIndex } from './catalog.js'
 
 /** An entity that cannot be indexed. */
@@ -7,7 +14,7 @@ export interface Blocker {
   readonly error: string
 }
 
-/** An index that is complete only for the entities whose ids are below `from`. */
+/** The build of the index `id`, which so far is complete for the entities whose ids are below `from`. */
 export interface Build {
   readonly id: number
   readonly from: string
@@ -19,8 +26,11 @@ export interface Build {
 /** The code that has turned stored states into the states that were indexed. */
 export interface IndexingCode {
   readonly schemaVersion: number
+  /** The number of backfills, each of which gives a new state field to the entities that were stored without it. */
   readonly backfills: number
-  /** The generation of a deployed host. A self-managed host uses its name, because any new process may have new code. */
+  /**
+   * The number of a deployed host's deploy. Any other host uses its name, because any new process may have new code.
+   */
   readonly release: number | string
 }
 
@@ -53,8 +63,10 @@ export function newBuild(id: number, from = ''): Build {
 }
 
 /**
- * Starts a build for each index that is new to the shard, and stops maintaining those that were dropped. The build of an
- * earlier release's index may never continue, so it forgets its position, which names an entity that may get erased.
+ * Starts a build for each index that is new to the shard, and stops maintaining those that were dropped.
+ *
+ * The build of an index that the current release does not declare is reset. It may never continue, and its position is
+ * an entity's id, which must not stay in the store after that entity has been erased.
  */
 export function withCatalog(progress: IndexProgress, catalog: IndexCatalog): IndexProgress {
   const isKept = (id: number) => catalog.indexes.some((index) => index.id === id)
@@ -105,6 +117,9 @@ export function isRefreshing(progress: IndexProgress, { current }: IndexCatalog,
   return progress.refreshFrom !== null || needsRefresh(progress, wanted)
 }
 
+/**
+ * A release can change a migration without raising the version, which matters only if entries depend on a migration.
+ */
 function needsRefresh(progress: IndexProgress, { schemaVersion, backfills, release }: IndexingCode): boolean {
   const { code, usesMigrations } = progress
   if (maintainedIds(progress).length === 0) return false

@@ -1,4 +1,12 @@
-/** The rows of indexes over entity state. The table in ../rows.ts lists them among the other rows of an app. */
+/**
+ * The stored rows of indexes over entity state:
+ * - `catalog`: the list of an entity type's indexes.
+ * - `entry`: one row of an index. Its key ends with the indexed values and the entity's id.
+ * - `readiness`: exists once a shard has added all its entities to an index.
+ * - `entriesOf`: one entity's current entries in an index, from which the next change knows which rows to delete.
+ *
+ * Keys that begin with the same nested tuple form a *key group*, which the store never splits across ranges.
+ */
 import { APP_KEY_TAG } from '../../../../common/base/app-keys.js'
 import { type BoundedSpan, keyValues } from '../../../../common/base/index-keys.js'
 import { KEYSPACES, storedKey } from '../../../../common/base/keyspace.js'

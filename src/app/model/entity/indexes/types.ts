@@ -1,3 +1,8 @@
+/**
+ * The types that derive an index's paths and rows from the type of an entity's state. In the recursive ones, the length
+ * of the tuple `Depth` counts the names so far, and `MayCross` is true until a path has entered a collection.
+ */
+
 /** A value that an index can sort by. */
 export type IndexValue = string | number | bigint | boolean | Date | Uint8Array
 

@@ -1,6 +1,7 @@
 /**
- * Faster versions of the array methods that read many items. On a proxy, the built-in ones convert each index to a string
- * and call up to two traps for it. These run on the array itself, and hand out the same items as the proxy would.
+ * Faster versions (*shortcuts*) of the array methods that read many items. User code sees an entity's state through
+ * proxies, on which the built-in methods convert each index to a string and call up to two traps for it. A shortcut
+ * runs on the array itself, and gets each item from `itemAt`, which wraps it as the proxy would.
  */
 
 /** An array of a state. */
@@ -19,7 +20,9 @@ export type Shortcut<A> = (array: A, args: unknown[]) => unknown
 /** Calls the user's callback. */
 type Visit = (item: unknown, index: number) => unknown
 
-/** Returns a method that behaves like `builtIn`, also if it is called on another array. */
+/**
+ * Returns a method that tries the shortcut first. It falls back to `builtIn`, also if it is called on another array.
+ */
 export function methodOf<A extends ProxiedArray>(array: A, shortcut: Shortcut<A>, builtIn: unknown): unknown {
   return function (this: unknown, ...args: unknown[]) {
     const result = this === array.proxy ? shortcut(array, args) : USE_BUILT_IN
@@ -103,6 +106,7 @@ export const ARRAY_READS = new Map<string | symbol, Shortcut<ProxiedArray>>([
   ['map', scanWith('map')],
   ['slice', slice],
   ['some', scanWith('some')],
-  // Unlike a generator, the iterator of an array can continue after a `break`.
+  // A `break` calls the iterator's `return`, which would end a generator. An array's iterator has none, and can
+  // continue.
   [Symbol.iterator, (array) => Object.assign(iterate(array), { return: undefined })],
 ])

@@ -1,3 +1,8 @@
+/**
+ * Defends against prototype pollution. If user code runs `object[key].field = value` with the key `__proto__` from a
+ * caller, it changes `Object.prototype` for every entity in the process. So we record the built-in objects, compare
+ * them after user code has run, undo any change, and fail that code.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 
 type Properties = Record<string, unknown>
@@ -117,14 +122,15 @@ function compileCheck(builtIns: readonly BuiltIn[]): () => boolean {
 }
 
 let recorded: BuiltIns | null = null
+/** The number of asynchronous handlers that are running. Each has a `BuiltInGuard`. */
 let openGuards = 0
 /** The last repair of a change whose author is unknown. */
 let lastRepair: Repair | null = null
 
 /**
- * Brings the record up to date. The rest of the program may change built-in objects on purpose, for example by loading
- * a polyfill, and so may an asynchronous handler. But while one of those runs, values other than functions are undone:
- * a polyfill assigns none, and a caller's input can supply nothing else.
+ * Brings the record up to date, and returns it. Outside of synchronous user code, a change may be deliberate, as when
+ * the program loads a polyfill, so it is accepted. While an asynchronous handler is running, only new functions are
+ * accepted: a polyfill assigns only functions, and a caller's input can never contain one.
  */
 function refresh(): BuiltIns {
   if (recorded?.areIntact()) return recorded

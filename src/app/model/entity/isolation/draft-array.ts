@@ -10,8 +10,13 @@ export interface DraftAccess extends StateAccess {
 }
 
 /**
- * The proxy handler for an array in a reducer. The built-in `shift` would wrap, log and validate every item that it moves.
- * Moving an item within its array can break no rule, so this class does it behind the proxy (decision 0129).
+ * The proxy handler for an array of the state while a reducer runs. It records what the reducer reads and writes, so
+ * that only those parts need to be validated and stored afterwards. `usedKeys` has the indexes that were used, and
+ * `undoLog` the overwritten items.
+ *
+ * On a proxy, the built-in `shift` would wrap, log and validate every item that it moves. Moving an item within its
+ * array cannot make the state invalid, so this class moves items directly in the array, *behind the proxy* (decision
+ * 0129).
  */
 export class DraftArray extends DraftNode {
   static readonly #MOVES = new Map<string | symbol, Shortcut<DraftArray>>([
@@ -27,6 +32,7 @@ export class DraftArray extends DraftNode {
   scanned: { start: number; end: number } | null = null
   /** How often items have been moved behind the proxy. */
   moves = 0
+  /** Counts all changes, so that `#sort` notices a comparator that changes the array. */
   #writes = 0
   readonly #draft: DraftAccess
 
@@ -74,6 +80,7 @@ export class DraftArray extends DraftNode {
       if (at < start) return at
       return at < start + count ? null : at + growth
     }
+    // Make room with placeholders, which the assignments below overwrite through the proxy.
     if (growth !== 0) this.#move(newIndexOf, () => this.target.splice(start, count, ...items.map(() => null)))
     for (const [at, item] of items.entries()) proxy[start + at] = item
     return removed
@@ -113,6 +120,7 @@ export class DraftArray extends DraftNode {
     this.#draft.write(this, 'length')
     this.undoLog ??= new UndoLog(target)
     this.undoLog.onMove()
+    // `minLength` says from where on the array must be checked for holes. A move can take a hole anywhere.
     const mayHaveHoles = target.includes(undefined, this.minLength)
     this.usedKeys = this.#movedKeys(newIndexOf)
     moveItems()
@@ -128,7 +136,8 @@ export class DraftArray extends DraftNode {
       if (typeof key !== 'number' || key >= this.target.length) continue
       const index = newIndexOf(key)
       const item = this.target[key]
-      // A date or bytes are known by the index at which they were read, so they must be placed again.
+      // A date or bytes have no proxy, and were recorded under their old index. Marking the new index as written makes
+      // the validation look at them again.
       if (index !== null) moved.set(index, isWritten || (isObject(item) && isLeaf(item)))
     }
     return moved

@@ -1,10 +1,15 @@
 import { UndoLog } from '../delta/undo-log.js'
 import { StateNode } from './state-proxy.js'
 
-/** The proxy handler that a reducer gets. It keeps the undo log from which the reducer's delta is derived. */
+/**
+ * The proxy handler for one container of the state while a reducer runs. It logs the values that the reducer
+ * overwrites, from which the stored description of the change (its delta) is derived.
+ */
 export class DraftNode extends StateNode {
   undoLog: UndoLog | null = null
-  /** Whether the validation after the reducer has found this object. If it finds it again, that is an alias. */
+  /**
+   * Set when the validation after the reducer reaches this object. Reaching it again means that it is in two places.
+   */
   isVisited = false
 
   protected override beforeChange(kind: 'set' | 'add' | 'delete' | 'clear', key: unknown, value?: unknown): void {

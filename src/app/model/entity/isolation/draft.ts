@@ -1,3 +1,10 @@
+/**
+ * Runs a reducer on proxies of an entity's state, and validates what it has changed.
+ *
+ * Each container (object, array, map or set) that the reducer reaches gets a *node*: its proxy handler, which records
+ * the keys that were used. A *leaf* is a date or a byte array, which is mutable but cannot have a proxy. An *alias* is
+ * one object in two places of the state, which is an error because a snapshot would restore two objects.
+ */
 import { copyBytes } from '../../../../client/data/buffers.js'
 import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../../client/data/encodable.js'
 import { isBytes } from '../../../../common/base/bytes.js'
@@ -169,11 +176,16 @@ class Draft implements DraftAccess, ReducerTrace {
     node.isVisited = true
     if (node instanceof DraftArray) this.#visitScanned(node)
     this.#visitUsedKeys(node)
+    // The object is now deeper than where the reducer first read it.
     if (this.#path.length > node.depth + 1) this.#expectDepth(object, this.#path.length)
     return object
   }
 
-  /** A date or bytes that have moved keep their identity, so that the delta can move them too. Other places get copies. */
+  /**
+   * Returns what to store for a leaf of the state that was found under a written key. If the leaf has left its old
+   * place, the first new place keeps the object itself, so that the delta can describe a move. Any other place gets a
+   * copy.
+   */
   #placeOwnLeaf(leaf: Date | Uint8Array): object {
     const { node, key, moves } = this.#ownLeaves!.get(leaf)!
     const hasLeftKey = moves !== movesOf(node) || node.usedKeys!.get(key) === true
@@ -183,8 +195,8 @@ class Draft implements DraftAccess, ReducerTrace {
   }
 
   /**
-   * From most items, a scan such as `find` reads only primitives. Those are just marked, so that an alias is still found.
-   * The others become used keys.
+   * Handles the items that a method such as `find` has read. From most of them it has read only primitives, so they are
+   * just marked as visited, which still detects an alias. The others become used keys, and are validated.
    */
   #visitScanned(array: DraftArray): void {
     const { target, scanned } = array
@@ -209,11 +221,13 @@ class Draft implements DraftAccess, ReducerTrace {
     for (let at = minLength; at < length; at++) if (!(at in target)) expectStorablePart(target, this.#path)
     for (const [key, isWritten] of usedKeys) {
       if (!(isCollection ? target.has(key) : Object.hasOwn(target, key as string))) {
+        // An index within the array is missing, which is a hole too.
         if (length > 0 && Number(key) < length) expectStorablePart(target, this.#path)
         continue
       }
       if (isObject(key)) expectStorablePart(target, this.#path)
       if (isWritten) this.#visit(key)
+      // A leaf that was only read stays where it is.
       else if (this.#ownLeaves?.has(valueAt(target, key) as object)) continue
       if (target instanceof Map) target.set(key, this.#visitChild(key, target.get(key)))
       else if (!isCollection) properties[key as string] = this.#visitChild(key, properties[key as string])

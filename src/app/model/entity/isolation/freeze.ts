@@ -1,6 +1,7 @@
 /**
- * Immutable copies with structural sharing. Ticks and reducers change their state in place. Watched views,
- * checkpoints and diffs work on a frozen copy instead, whose unchanged parts are those of the copy before it.
+ * Immutable copies with structural sharing. Reducers, and the ticks of a real-time *live state*, change their state in
+ * place. Watched views, checkpoints and diffs work on a frozen copy instead. Its unchanged parts are the very objects
+ * of the copy before it, so a comparison can skip them by identity.
  */
 import { expectStorablePart, isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import { isEqualValue, isRecord } from '../equality.js'
@@ -24,14 +25,15 @@ const immutability = createObjectTags<boolean>()
  * Returns a frozen copy of a value. Parts that equal those of `previous`, an earlier copy, are shared with it. So the
  * result is `previous` itself if nothing has changed.
  *
- * @param what - Names the value if it may contain objects that other entities use, which are then checked for changes.
+ * @param what - Pass this for a value from user code, to name it in errors. The copy then fails if the value contains a
+ * shared object, such as a module-level constant, that has been changed since it was last seen.
  * @throws HoldfastError `INVALID_ARGUMENT` if the value cannot be stored.
  */
 export function freeze<T>(value: T, previous?: unknown, what?: string): T {
   return new Freezer(value, what).visit(value, previous, 0) as T
 }
 
-/** Returns a frozen copy in a form that user code cannot damage. Only its bytes have to be copied again. */
+/** Makes a result of `freeze` safe to give to user code. Bytes cannot be frozen, so any that it contains are copied. */
 export function lend<T>(frozen: T): T {
   return isObject(frozen) && immutability.get(frozen) !== true ? freeze(frozen) : frozen
 }
@@ -59,7 +61,7 @@ class Freezer {
   readonly #root: unknown
   readonly #what: string | undefined
   readonly #owner: Owner = Symbol()
-  /** The number of byte arrays so far. */
+  /** The number of byte arrays so far. If it rises while a container is copied, that container holds bytes. */
   #byteArrays = 0
 
   constructor(root: unknown, what: string | undefined) {

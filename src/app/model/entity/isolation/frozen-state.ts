@@ -6,12 +6,13 @@ import { protectBuiltIns } from './built-ins.js'
 import { freeze, isWriteError, lend } from './freeze.js'
 import { isObject, stateError } from './state-proxy.js'
 
-/** A copy that no view has read for this many deltas, or for deltas of this size, is not worth keeping. */
+/** The copy is dropped once this many deltas, or bytes of them, have queued up without any view reading it. */
 const UNREAD_MAX = { deltas: 256, bytes: 256 * 1024 }
 
 /**
- * A frozen copy of a durable state, which views read without proxies. The reducers' deltas keep it current, and copy only
- * the containers on their paths. So successive values of a view share their unchanged parts, which a diff skips.
+ * A frozen copy of an entity's state, which views read without proxies. Each reducer yields a *delta*, an encoded
+ * description of its change. Deltas are queued, and applied to the copy when a view next reads it. That replaces only
+ * the containers on their paths, so successive values of a view share their unchanged parts, which a diff skips.
  */
 export class FrozenState {
   /** The state that reducers change in place. */
@@ -67,11 +68,12 @@ export class FrozenState {
 
 /** Replaces the parts that a delta will change in place with writable copies. */
 function thaw(value: unknown, delta: unknown): unknown {
+  // A delta that is not an array is a new value, an empty one removes a key, and the tag `array` marks a new array.
   const changesInPlace = Array.isArray(delta) && delta.length > 0 && delta[0] !== DeltaTag.array
   if (!changesInPlace || !isObject(value)) return value
   if (value instanceof Uint8Array) return copyBytes(value)
   const copy = Object.isFrozen(value) ? shallowCopy(value) : value
-  // Skip the tag, and also the start, length and pieces of a rearrangement. See `TaggedDelta`.
+  // Both `[edit, …edits]` and `[rearrange, start, length, pieces, …edits]` end with pairs of a key and its delta.
   const edits = delta.slice(delta[0] === DeltaTag.edit ? 1 : 4)
   for (let at = 0; at < edits.length; at += 2) {
     const key = edits[at]

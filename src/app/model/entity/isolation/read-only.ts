@@ -13,7 +13,8 @@ export function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
 }
 
 /**
- * Gives handlers and views read-only access to a state. A write throws, because no event would record it in the log.
+ * Gives handlers and views read-only access to an entity's state. A write throws, because no event would record it in
+ * the log. Containers are wrapped in proxies. Dates and bytes are copied instead, and `finish` checks the copies.
  */
 export class ReadOnlyAccess implements StateAccess {
   operations = 0

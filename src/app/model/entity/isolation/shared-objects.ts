@@ -1,7 +1,9 @@
 /**
- * Detects user code that changes an object which several users share, as `{ ...DEFAULTS }.tags.push(tag)` does. Nothing
- * tells a module-level constant from a new object, except that it turns up again. So we record the contents of every
- * object that user code gives us, and refuse the object if it comes back changed. See decision 0082.
+ * Detects user code that changes an object which several users share. For example, `{ ...DEFAULTS }.tags.push(tag)`
+ * changes the constant `DEFAULTS.tags`, and so leaks one user's tag to all others.
+ *
+ * A module-level constant looks like any new object, except that it turns up again. So we keep a shallow copy (a
+ * *record*) of every object that user code gives us, and refuse the object if it comes back changed (decision 0082).
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
@@ -20,7 +22,10 @@ export interface ObjectRecord {
   readonly contents: Contents
   /** Null if nobody may change the object. */
   owner: Owner | null
-  /** Whether the contents were recorded before any handler ran. Other records may include a user's data. */
+  /**
+   * Whether a change may be undone from `contents`. That is safe only for a record from before any handler ran, because
+   * a later one may already include some user's data.
+   */
   readonly isRestorable: boolean
 }
 
@@ -94,7 +99,7 @@ function findChanges(value: object, owner: Owner) {
       continue
     }
     hasForeignChange = true
-    // The first owner may still be running, and its value now holds somebody else's data.
+    // The first owner may still be running, and its object now holds somebody else's data. So it must fail too.
     record.owner = null
     if (record.isRestorable) {
       restoreContents(object, record.contents)

@@ -1,3 +1,8 @@
+/**
+ * Validates the definition of a *live state*: an entity's second state, which the function `tick` changes at every
+ * `interval`, as in a game. It is stored only now and then, as a *checkpoint*. The entity's ordinary state is
+ * *durable*.
+ */
 import { expectOptions, formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../../../common/base/duration.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,3 +1,8 @@
+/**
+ * The inputs of a *live state*, which is an entity's real-time state, as in a game. Each caller who is *present*
+ * (watching the entity) can hold one small input, such as the keys that are pressed. The function `tick` runs many
+ * times a second, and reads the current inputs from `ctx.inputs`.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
 import { freeze, lend } from '../isolation/freeze.js'
@@ -54,6 +59,7 @@ export class Inputs {
       this.#set(caller, bytes)
       hasChanged = true
     }
+    // `freeze` returns a frozen copy, and `lend` also copies any bytes in it, because those cannot be frozen.
     if (hasChanged) this.#frozen = freeze(this.#parsed, this.#frozen)
     return lend(this.#frozen)
   }
@@ -63,7 +69,8 @@ export class Inputs {
     try {
       this.#parsed.set(caller, this.#parse(bytes))
     } catch {
-      // The server has accepted this input, so it probably runs another version. One caller must not stop the ticks.
+      // The HTTP server has validated this input, so it probably runs another release than this host.
+      // Leave the input out, because one caller must not stop the ticks for all.
       this.#parsed.delete(caller)
     }
   }

@@ -1,4 +1,8 @@
-/** Converts the rows of a live state that a lower version of the entity type has written (decision 0129). */
+/**
+ * Converts the stored rows of a *live state* (an entity's real-time state) that a lower version of the entity type has
+ * written (decision 0129). There are two. The *checkpoint* is the live state itself. The *origin* records the call of
+ * `live.initialState` that created it: the entity's ordinary, *durable* state at that time, and the result.
+ */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
@@ -60,7 +64,10 @@ export function migrateOrigin(
   }
 }
 
-/** Returns a definition that fails to migrate from those of `versions` whose live migration it no longer has. */
+/**
+ * `versions` are those for which a live migration is known to have existed. A missing migration normally means that
+ * nothing has changed, so this adds one that fails for each of them that the code no longer has.
+ */
 export function requireLiveMigrations(definition: EntityDefinition, versions: readonly number[]): EntityDefinition {
   const { live } = definition
   if (live === undefined || versions.length === 0) return definition

@@ -1,8 +1,13 @@
 /**
- * Fits a restored live state to code that has changed (decision 0110).
+ * Adds the fields that new code expects to a restored *live state*: an entity's real-time state, which the function
+ * `tick` changes many times a second (decision 0110).
  *
- * The checkpoint alone cannot show what is new: ticks delete keys, and lists start empty. So `live.initialState` is run
- * again on the durable state that it first got. Its result can then differ only by chance, or because the code has changed.
+ * Comparing the restored state with a fresh one would not show what is new. A missing key may have been deleted by a
+ * tick, and a list that starts empty says nothing about its items. So we keep a *baseline*: what the old code's
+ * `live.initialState` returned. The new code's is called with the same argument, and each result is a *sample*. A
+ * sample can differ from the baseline only by chance, or because the code has changed.
+ *
+ * `findNaN` catches the new fields that this misses, since arithmetic on a missing field yields NaN.
  */
 import { isEqualValue, isRecord } from '../equality.js'
 import { kindOf, namesOf } from '../fields.js'
@@ -19,8 +24,9 @@ interface Place {
   /** Such as `runners[].speed`. It is empty for the state itself. */
   readonly name: string
   readonly restored: readonly unknown[]
-  /** From the result of the earlier code. `after` has the values from each result of the present code. */
+  /** The values in the baseline. */
   readonly before: readonly unknown[]
+  /** The values in each sample. */
   readonly after: readonly (readonly unknown[])[]
 }
 
@@ -30,9 +36,9 @@ type Change =
   | { readonly type: 'unconvertible'; readonly problem: string }
 
 /**
- * Adds the fields that `create` now returns, and `before` lacks, to `restored`. Returns the result of `create` to compare
- * with from now on, or null if its fields are those of `before`.
+ * Adds to `restored` the fields that the samples from `create` have and the baseline `before` lacks.
  *
+ * @returns The new baseline, or null if the old one still has the right fields.
  * @throws HoldfastError `COMMAND_FAILED` if the right values cannot be known.
  */
 export function addNewFields(restored: object, before: unknown, create: () => unknown): unknown {
@@ -74,6 +80,8 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   const after = samples.flat()
   if (before.length === 0 || after.length === 0) return
   const names = allNames(after)
+  // If the samples disagree on the keys, those are generated ids and not fields. The object is then treated as a
+  // collection.
   const hasRandomKeys = samples.some((objects) => objects.length > 0 && allNames(objects).length < names.length)
   if (hasRandomKeys) return yield* findChanges(inside(place, `${place.name}[]`, propertiesOf))
 
@@ -84,7 +92,8 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   for (const field of names)
     yield* findChanges(inside(place, nameOf(place, field), (value) => propertiesOf(value, field)))
 
-  // An object that has only objects may be a map from ids, to which ticks have added entries.
+  // An object whose values are all objects may be a map from ids. The entries that ticks have added to it are in no
+  // sample, so they get the same new fields as the entries that are.
   if (!after.flatMap((object) => propertiesOf(object)).every(isRecord)) return
   const entries = inside(place, `${place.name}[]`, propertiesOf)
   const known = new Set([...names, ...allNames(before)])
@@ -94,6 +103,10 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   yield* findChanges({ ...entries, restored: later })
 }
 
+/**
+ * Decides the value of a new field. It cannot be known if another field has gone, which may be a rename, or if the
+ * items of a collection start with different values.
+ */
 function* findValueOf(field: string, place: Place, removed: readonly string[]): Generator<Change> {
   const name = nameOf(place, field)
   const objects = place.restored.filter(isRecord).filter((object) => propertiesOf(object, field).length === 0)
@@ -106,6 +119,7 @@ function* findValueOf(field: string, place: Place, removed: readonly string[]): 
   else yield { type: 'added', objects, field, value: values[0] }
 }
 
+/** Returns the place one level down, whose values `partsOf` takes from each value of this place. */
 function inside({ restored, before, after }: Place, name: string, partsOf: (value: unknown) => unknown[]): Place {
   const parts = (values: readonly unknown[]) => values.flatMap((value) => partsOf(value))
   return { name, restored: parts(restored), before: parts(before), after: after.map(parts) }

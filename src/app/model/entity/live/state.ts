@@ -1,3 +1,11 @@
+/**
+ * An entity's *live state*, which the user's `tick` function changes many times a second, as in a game. The ordinary
+ * state that events change is called *durable*. A tick may also emit events, and then yields a *step*: a commit with
+ * the rows to write.
+ *
+ * Two rows are stored. The *checkpoint* is a recent value. The *origin* is the argument and the result of the call of
+ * `live.initialState` that created the state. Later code repeats that call, to find out which fields it has added.
+ */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type HandlerContext, runReducer } from '../context.js'
@@ -76,6 +84,7 @@ export class LiveState {
       runReducer((state) => tick(Object.assign(ctx, { inputs }), state), working.root, undefined)
       next = this.#capture(working)
     }
+    // If the tick throws, this stays null, and the next tick starts again from `value`.
     this.#working = null
     const step = machine.tick(handler, nowMs, this.#owner)
     this.#working = working
@@ -83,7 +92,8 @@ export class LiveState {
     this.#unchecked = undefined
     this.#originRow = originRow
     this.value = next
-    // If the checkpoint came later, a crash in between would repeat whatever has caused this commit.
+    // Write a checkpoint together with the commit. Otherwise a crash could restore an older live state, whose ticks
+    // would emit the same events again.
     if (step !== null && !step.commit.deleted) step.rows.push(...this.checkpoint())
     return step
   }
@@ -140,11 +150,13 @@ export class LiveState {
   /** Checks what a tick has left, so that no later checkpoint can fail, and returns its frozen copy. */
   #capture(working: WorkingCopy): object {
     working.adopt()
-    // Only ticks know the objects that they create. If those lack a new field, this is the first sign of it.
+    // `initialState` does not show the fields of objects that ticks create. If a restored one lacks a new field, a NaN
+    // is the first sign of it.
     const place = working.hasNaN ? findNaN(working.root) : null
     if (place !== null) throw stateError(`state${place} is NaN; ${NAN_ADVICE}`)
     working.hasNaN = false
     const next = freeze(working.root, this.value)
+    // Encoding is slow, so it is skipped unless the state has changed and its estimated size is above the limit.
     const bytes = next !== this.value && working.bytesMax > STATE_BYTES_MAX ? encode(next).length : 0
     if (bytes <= STATE_BYTES_MAX) return next
     const advice = `expected at most ${STATE_BYTES_MAX}: keep what rarely changes in the durable state`
@@ -177,7 +189,10 @@ export function renewedOriginRow(machine: EntityMachine, { checkpoint, origin }:
   return liveOriginRow(machine.key, null)
 }
 
-/** Adds the fields that the code has gained since an origin to `state`. For the result, see `addNewFields`. */
+/**
+ * Adds the fields that the code has gained since an origin to `state`. Returns the new result of `live.initialState`,
+ * or null if its fields have not changed.
+ */
 function addFieldsSince({ durableState, initialState }: LiveOrigin, machine: EntityMachine, state: object): unknown {
   applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
   return addNewFields(state, initialState, () => sampleOf(machine, durableState))

@@ -1,3 +1,7 @@
+/**
+ * The types of a *live state*: an entity's second state, which the function `tick` changes many times a second, as in a
+ * game. The entity's ordinary state, which events change, is called *durable*.
+ */
 import type { Schema } from '../../../../common/base/schema.js'
 import type { ViewDefinition } from '../view.js'
 
@@ -27,7 +31,7 @@ export interface Checkpoint {
 export interface LiveOrigin {
   /** The durable state when the live state was created, migrated to the version of the checkpoint. */
   readonly durableState: unknown
-  /** The result of the release that last changed the fields. */
+  /** What the call returned, in the last release that changed the fields. */
   readonly initialState: unknown
 }
 

@@ -1,3 +1,7 @@
+/**
+ * The mutable form of a *live state*, which the user's `tick` function changes in place many times a second, without
+ * proxies. After each tick, `adopt` makes one *pass* over it, which validates it and takes ownership of new objects.
+ */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import { DEPTH_MAX, expectStorable, tooDeepError } from '../isolation/freeze.js'
 import { createObjectTags } from '../isolation/object-tags.js'
@@ -15,8 +19,8 @@ const NUMBER_BYTES_MAX = 9
 const marks = createObjectTags<{ readonly holder: WorkingCopy; pass: number }>()
 
 /**
- * The mutable objects that ticks work on. Between ticks they form a tree that shares nothing with the rest of the
- * process. So a tick behaves the same on them as on a restored checkpoint.
+ * Between ticks, its objects form a tree that shares nothing with the rest of the process. So a tick behaves the same
+ * on them as on a state that was restored from the store.
  */
 export class WorkingCopy {
   readonly root: object
@@ -26,6 +30,7 @@ export class WorkingCopy {
   hasNaN = false
   readonly #owner: Owner
   #pass = 1
+  /** The value being visited, from whose root an error describes the path to a part that cannot be stored. */
   #source: object
   /** The objects that the current pass has copied. */
   readonly #copied = new Set<object>()
@@ -106,7 +111,7 @@ export class WorkingCopy {
     // A part of the durable state, behind its proxy.
     if (targetOf(object) !== undefined) return cloneValue(object)
     expectStorable(object, this.#source)
-    // Nobody can expect a change of a frozen object, such as an input, to show in two places.
+    // A frozen object, such as an input, may be in two places. It cannot change, so two copies of it behave the same.
     if (!Object.isFrozen(object)) {
       if (this.#copied.has(object)) throw twoPlacesError()
       this.#copied.add(object)
@@ -119,6 +124,7 @@ export class WorkingCopy {
   }
 }
 
+/** A MessagePack string has a header of 1 to 5 bytes, and at most 3 bytes of UTF-8 for each UTF-16 code unit. */
 function textBytesMax({ length }: string): number {
   return (length < 10 ? 1 : 5) + 3 * length
 }

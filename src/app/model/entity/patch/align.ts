@@ -1,4 +1,7 @@
-/** Finds what has changed between two versions of a text or of bytes. A poor result makes an edit larger, but never wrong. */
+/**
+ * Finds what has changed between two versions of a text or of bytes, so that the watchers of a view are sent only that.
+ * A *unit* is a UTF-16 code unit or a byte. A poor result makes the edits larger, but never wrong.
+ */
 import { commonEnds, splitsPair } from '../delta/sequences.js'
 
 /** The old sequence has `deleteCount` units at `start` where the new one has `value`. Earlier edits have been applied. */
@@ -14,7 +17,7 @@ const EXCERPT_LENGTH = 32
 const DIVISIONS_MAX = 4
 /** About what an edit costs besides its value, so an unchanged stretch that is shorter is not worth skipping. */
 const EDIT_LENGTH = 64
-/** Applying an edit copies the whole sequence. */
+/** The most edits that `alignInPlace` returns, because applying each one copies the whole sequence. */
 const OVERWRITES_MAX = 256
 
 /** Returns the edits that turn one text or byte array into another. */
@@ -36,6 +39,7 @@ function alignInPlace<T extends string | Uint8Array>(before: T, after: T, gap: n
   const edits: Edit<T>[] = []
   for (let at = 0; at < after.length; at++) {
     if (before[at] === after[at]) continue
+    // There are too many edits, so start again and merge more of them.
     if (edits.length === OVERWRITES_MAX) return alignInPlace(before, after, 2 * gap)
     const start = splitsPair(after, at) ? at - 1 : at
     let end = at + 1

@@ -1,4 +1,12 @@
-/** Computes the edits of apply-edit.ts, as the JSON text that a server passes on to its sockets without reading it. */
+/**
+ * Computes *edits*, which tell a watcher how the value of a view has changed. They are JSON text, which a server passes
+ * on to its sockets without reading it. An edit addresses the *parts* (items or values) of a container by position:
+ * - Anything but an array is the new value, and `["=", array]` is a new array.
+ * - `[position, edit, …]` edits some parts.
+ * - `["r", pieces, position, edit, …]` first rearranges the parts. Two numbers in `pieces` copy a run of old parts
+ *   (position and count), and an array holds new ones.
+ * - `["s", start, deleteCount, inserted, …]` splices a string or bytes.
+ */
 import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
 import { isEqualValue } from '../equality.js'
 import { alignUnits } from './align.js'
@@ -19,7 +27,7 @@ interface Moves {
   /** The numbers of parts at both ends that have the same key, or are the same item. */
   readonly prefix: number
   readonly suffix: number
-  /** The origins of the parts in between, counted from the end of the prefix. */
+  /** The old position of each part in between, counted from the end of the prefix, or `NEW`. */
   readonly origins: readonly number[]
   /** The new length minus the old one. */
   readonly growth: number
@@ -75,7 +83,8 @@ export class EditWriter {
     }
     if (edits.length === 0) return NO_EDIT
     const text = `[${edits.join()}]`
-    // A position is shorter than a key or an object, but a list of numbers that have all changed is better replaced.
+    // In a list of primitives, the positions can take more room than the values, so sending it whole may be shorter.
+    // Other containers are not measured, because a position is shorter than the key or object that it stands for.
     return keys === null && typeof parts[0] !== 'object' ? unlessLarger(text, after) : text
   }
 

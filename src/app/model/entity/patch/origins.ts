@@ -1,7 +1,11 @@
-/** Finds the old position of each part of a container. A poor match makes an edit larger, but never wrong. */
+/**
+ * Finds the *origin* (the old position) of each item or key in the new version of a container. The change that is sent
+ * to the watchers of a view can then refer to old items instead of repeating them. A poor match makes that change
+ * larger, but never wrong. A *run* is a series of items whose origins are consecutive.
+ */
 import { isRecord } from '../equality.js'
 
-/** The origin of a part that is new. No other origin occurs twice, so a value grows by at most the size of its edit. */
+/** The origin of a part that is new. No old part is used twice, so a small change can never describe a huge value. */
 export const NEW = -1
 /** How many removed items in a row `matchInOrder` can step over. */
 const GAP_MAX = 8
@@ -35,6 +39,7 @@ function matchPrimitives(matcher: Matcher): void {
   if (!isInPlace) matcher.matchBy(keyOf)
 }
 
+/** A cheap key: the item's `id` if it has one, and otherwise the item itself. `keyOf` also looks at the contents. */
 function identityOf(item: unknown): unknown {
   return (item as { id?: unknown } | null | undefined)?.id ?? item
 }
@@ -114,7 +119,7 @@ class Matcher {
     }
   }
 
-  /** Takes a remaining item for a changed one, if the old item in its place has no match either. */
+  /** Treats an unmatched item as a changed version of the unmatched old item that would continue the run before it. */
   matchNeighbours(): void {
     for (let at = 0; at < this.#after.length; at++) {
       const next = this.origins[at] === NEW ? this.#continuationAt(at) : NEW
@@ -149,7 +154,10 @@ class Matcher {
   }
 }
 
-/** Returns what identifies an item across versions of an array. */
+/**
+ * Identifies an item across versions of an array: by the key of a `[key, value]` pair, an `id`, or a hash of its
+ * contents.
+ */
 function keyOf(item: unknown): unknown {
   if (Array.isArray(item) && item.length === 2 && isIdentifier(item[0])) return item[0]
   if (isRecord(item) && isIdentifier(item.id)) return item.id

@@ -1,4 +1,7 @@
-/** Protects the values to which later patches are applied. This file imports nothing, so that browsers can use it. */
+/**
+ * Makes the value of a watched view read-only. The next change is applied to that value, so a modification by user code
+ * would corrupt all later ones. This file imports nothing, so that browsers can use it.
+ */
 
 function refuseChange(): never {
   throw new TypeError('cannot change a read-only map, set or date; work on a copy')
