@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/execution.ts
     text: |-
-      this.#signal(fault.error)
+      this.#signalHandler(fault.error)
     replacement: |-
-      this.#signal(fault.error); this.#end({ error: fault.error })
+      this.#signalHandler(fault.error); this.#end({ error: fault.error })

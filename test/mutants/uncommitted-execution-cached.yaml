@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/function-job.ts
     text: |-
-      this.#end(isInStep && reply.isSuspended === true)
+      this.#end(areTurnsAccepted && reply.isSuspended === true)
     replacement: |-
-      this.#end(!isInStep || reply.isSuspended === true)
+      this.#end(!areTurnsAccepted || reply.isSuspended === true)

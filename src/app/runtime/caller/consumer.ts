@@ -23,12 +23,12 @@ export class ConsumerClient implements ConsumerHandle {
   }
 
   async status(): Promise<ConsumerStatus> {
-    return readConsumer(this.#context.db, await this.#stored())
+    return readConsumer(this.#context.db, await this.#registration())
   }
 
   async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
     expectArgument('the prefix', prefix, 'an array')
-    for (const shard of shardsOf(await this.#stored())) {
+    for (const shard of shardsOf(await this.#registration())) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
         yield { partition: shard[2], key: (key as RowKey).slice(2), value }
       }
@@ -52,7 +52,7 @@ export class ConsumerClient implements ConsumerHandle {
         'NOT_FOUND',
         `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`,
       )
-    const { shards: partitions, source } = await this.#stored()
+    const { shards: partitions, source } = await this.#registration()
     const { shards } = await requireEntityType(this.#context, 'entity', source!)
     const partition = partitionOf(shardNumber(id, shards), { shards, partitions })
     await this.#call(partitionId(partition, partitions), partitionCommands.skip({ id, revision }))
@@ -67,7 +67,7 @@ export class ConsumerClient implements ConsumerHandle {
   }
 
   async #callAllPartitions(command: CommandCall): Promise<void> {
-    const stored = await this.#stored()
+    const stored = await this.#registration()
     await Promise.all(
       shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), command)),
     )
@@ -77,7 +77,7 @@ export class ConsumerClient implements ConsumerHandle {
     return callBuiltIn(this.#context, { category: 'consumer', type: this.#name, id }, command)
   }
 
-  #stored() {
+  #registration() {
     return requireEntityType(this.#context, 'consumer', this.#name)
   }
 }

@@ -67,7 +67,7 @@ export class LeaseRenewer {
   readonly #groups = Array.from({ length: GROUPS }, () => new Map<string, EntityLeases>())
   #lastNumber = 0
   #entitiesAdded = 0
-  #turns = 0
+  #groupsRenewed = 0
   #stopTimer: (() => void) | null = null
   #isClosed = false
 
@@ -105,8 +105,8 @@ export class LeaseRenewer {
   }
 
   #renewNextGroup(): void {
-    const group = this.#groups[this.#turns % GROUPS]!
-    this.#turns++
+    const group = this.#groups[this.#groupsRenewed % GROUPS]!
+    this.#groupsRenewed++
     for (const [name, entity] of group) {
       entity.renewAll()
       if (!entity.isUnused) continue
@@ -130,7 +130,7 @@ class EntityLeases {
   #waiters: { readonly after: number; readonly sinceMs: number; readonly resolve: () => void }[] = []
   /** Whether a request is scheduled or in flight. */
   #isSending = false
-  #requests = 0
+  #requestsSent = 0
   #failures = 0
   #lastChangedAt = 0
   #cancelRetry = () => {}
@@ -158,7 +158,7 @@ class EntityLeases {
 
   whenDelivered(): Promise<void> | null {
     if (!this.#isSending || this.#isClosed) return null
-    const after = this.#unsent.size > 0 ? this.#requests : this.#requests - 1
+    const after = this.#unsent.size > 0 ? this.#requestsSent : this.#requestsSent - 1
     const sinceMs = this.#deps.ports.clock.monotonicMs()
     return new Promise((resolve) => this.#waiters.push({ after, sinceMs, resolve }))
   }
@@ -168,14 +168,14 @@ class EntityLeases {
     // While no owner can be reached, ended leases must not pile up. They have expired by now.
     for (const lease of this.#unsent)
       if (lease.state !== 'held' && nowMs - lease.endedMs > LEASE_MS) this.#unsent.delete(lease)
-    this.#wake(({ sinceMs }) => nowMs - sinceMs >= RENEWAL_MS)
+    this.#resolveWaiters(({ sinceMs }) => nowMs - sinceMs >= RENEWAL_MS)
     for (const lease of this.#held) this.#sendSoon(lease)
   }
 
   close(): void {
     this.#isClosed = true
     this.#cancelRetry()
-    this.#wake(() => true)
+    this.#resolveWaiters(() => true)
   }
 
   #setInput(lease: HeldLease, value: Uint8Array | null): void {
@@ -204,11 +204,11 @@ class EntityLeases {
     if (this.#isClosed) return
     if (this.#unsent.size === 0) {
       this.#isSending = false
-      return this.#wake(() => true)
+      return this.#resolveWaiters(() => true)
     }
     const { request, sent } = this.#takeRequest()
     const coversAll = this.#unsent.size === 0
-    this.#requests++
+    this.#requestsSent++
     this.#deps.router.send(request, (reply) => this.#onReply(reply, sent, coversAll))
   }
 
@@ -249,7 +249,7 @@ class EntityLeases {
     this.#failures = 0
     if (reply.type === 'failure') this.#refuse(sent, new HoldfastError(reply.code, reply.message))
     if (reply.type === 'allLeasesNeeded') for (const lease of this.#held) if (!sent.has(lease)) this.#unsent.add(lease)
-    if (coversAll) this.#wake(({ after }) => after < this.#requests)
+    if (coversAll) this.#resolveWaiters(({ after }) => after < this.#requestsSent)
     void Promise.resolve().then(() => this.#send())
   }
 
@@ -261,7 +261,7 @@ class EntityLeases {
     }
   }
 
-  #wake(isReady: (waiter: { readonly after: number; readonly sinceMs: number }) => boolean): void {
+  #resolveWaiters(isReady: (waiter: { readonly after: number; readonly sinceMs: number }) => boolean): void {
     if (this.#waiters.length === 0) return
     for (const waiter of this.#waiters) if (isReady(waiter)) waiter.resolve()
     this.#waiters = this.#waiters.filter((waiter) => !isReady(waiter))

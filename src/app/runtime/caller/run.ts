@@ -181,7 +181,7 @@ export class RunHandle implements Run {
 
   /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
   async readStatus(): Promise<RunStatus> {
-    const run = this.#expect(await readRun(this.#context.db, await this.#key()))
+    const run = this.#requireExpectedRun(await readRun(this.#context.db, await this.#key()))
     return hasResult(run) ? 'completed' : run.status
   }
 
@@ -288,7 +288,7 @@ export class RunHandle implements Run {
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {
-      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, this.#expect(run), step))
+      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, this.#requireExpectedRun(run), step))
       try {
         await this.#call(runCommands.restart({ plan, force: options.force }))
         return
@@ -337,11 +337,11 @@ export class RunHandle implements Run {
     const { db } = this.#context
     const key = await this.#key()
     const result = await read(db, key)
-    if (this.#address.expectedRun?.owner !== undefined) this.#expect(await readRun(db, key))
+    if (this.#address.expectedRun?.owner !== undefined) this.#requireExpectedRun(await readRun(db, key))
     return result
   }
 
-  #expect(run: RunState): RunState {
+  #requireExpectedRun(run: RunState): RunState {
     if (!isExpectedRun(run, this.#address.expectedRun)) throw runReplaced(this.id)
     return run
   }

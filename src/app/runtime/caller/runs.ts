@@ -51,11 +51,11 @@ export class RunQuery implements RunList {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<RunSummary> {
     const statuses = RUN_STATUSES.filter((each) => each === (this.#filter.status ?? each))
-    yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
+    yield* searchRuns(this.#context.db, await this.#registration(), statuses, this.#filter)
   }
 
   async counts(): Promise<RunCounts> {
-    return countRuns(this.#context.db, await this.#stored(), this.#filter.labels)
+    return countRuns(this.#context.db, await this.#registration(), this.#filter.labels)
   }
 
   retry(): Promise<number> {
@@ -73,7 +73,9 @@ export class RunQuery implements RunList {
   async delete(): Promise<number> {
     // Open runs are selected first, so that one which ends meanwhile is still found.
     const isLimited = this.#filter.limit !== undefined
-    const ids = new Set(isLimited ? [] : await selectOpenRuns(this.#context.db, await this.#stored(), this.#filter))
+    const ids = new Set(
+      isLimited ? [] : await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter),
+    )
     for await (const { id } of this) ids.add(id)
     return this.#forEach('deleted', [...ids], (run) => run.delete().catch(failIfOpen))
   }
@@ -83,11 +85,11 @@ export class RunQuery implements RunList {
    * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
    */
   async #forEachOpen(verb: string, action: (run: RunHandle) => Promise<boolean>): Promise<number> {
-    return this.#forEach(verb, await selectOpenRuns(this.#context.db, await this.#stored(), this.#filter), action)
+    return this.#forEach(verb, await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter), action)
   }
 
   async #forEach(verb: string, ids: readonly string[], action: (run: RunHandle) => Promise<boolean>): Promise<number> {
-    const stored = await this.#stored()
+    const stored = await this.#registration()
     const remaining = ids.values()
     const failures: { id: string; error: HoldfastError }[] = []
     // Without this, each run of a shard that has no host would wait for its own timeout.
@@ -121,7 +123,7 @@ export class RunQuery implements RunList {
     throw new HoldfastError(error.code, message, { cause: error, mayHaveBeenApplied: false })
   }
 
-  #stored(): Promise<StoredEntityType> {
+  #registration(): Promise<StoredEntityType> {
     return requireEntityType(this.#context, 'workflow', this.#workflow)
   }
 }

@@ -225,7 +225,7 @@ export class JobExecution implements WorkerJob {
     } else if (this.#phase === 'running') {
       this.#phase = 'aborted'
       this.#endSpan('aborted')
-      this.#signal(new HoldfastError('CANCELLED', reason))
+      this.#signalHandler(new HoldfastError('CANCELLED', reason))
     }
   }
 
@@ -414,10 +414,10 @@ export class JobExecution implements WorkerJob {
   #onFault(fault: Fault): void {
     if (this.#phase !== 'running' || this.#fault !== null) return
     this.#fault = fault
-    this.#signal(fault.error)
+    this.#signalHandler(fault.error)
   }
 
-  #signal(reason: unknown): void {
+  #signalHandler(reason: unknown): void {
     this.#heartbeats?.stop()
     this.#cancelTimer()
     this.#cancelTimer = this.#host.ports.clock.setTimer(OVERDUE_AFTER_MS, () => this.#onOverdue())

@@ -17,7 +17,7 @@ export class Suspects {
   readonly waiting = new Set<WorkerJob>()
   readonly #running = new Set<WorkerJob>()
   readonly #deps: SuspectsDeps
-  #window = 1
+  #runningMax = 1
   #isRunningAlone = false
 
   constructor(deps: SuspectsDeps) {
@@ -32,16 +32,16 @@ export class Suspects {
   remove(execution: WorkerJob): void {
     const wasRunning = this.#running.delete(execution)
     if (!wasRunning && !this.waiting.delete(execution)) return
-    if (wasRunning) this.#window++
+    if (wasRunning) this.#runningMax++
     if (this.#running.size === 0) this.#isRunningAlone = false
-    if (this.#running.size + this.waiting.size === 0) this.#window = 1
+    if (this.#running.size + this.waiting.size === 0) this.#runningMax = 1
     this.#startSome()
   }
 
   #startSome(): void {
     for (const execution of this.waiting) {
-      const mustRunAlone = this.#window === 1 || !execution.job.mayJoinSuspects
-      if (this.#isRunningAlone || this.#running.size >= (mustRunAlone ? 1 : this.#window)) return
+      const mustRunAlone = this.#runningMax === 1 || !execution.job.mayJoinSuspects
+      if (this.#isRunningAlone || this.#running.size >= (mustRunAlone ? 1 : this.#runningMax)) return
       this.waiting.delete(execution)
       this.#running.add(execution)
       this.#isRunningAlone = mustRunAlone

@@ -68,9 +68,8 @@ export class CrashGuard {
     // A quarantine can expire only once the commit is dead-lettered. Otherwise slow restarts could outlast it each
     // time, and the partition would never get past the commit.
     const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
-    if (
-      id === null ? suspicion.commits > 0 && commits.length > suspicion.batchSize : isQuarantined(crashes, elapsedMs)
-    ) {
+    const mustSplit = suspicion.commits > 0 && commits.length > suspicion.batchSize
+    if (id === null ? mustSplit : isQuarantined(crashes, elapsedMs)) {
       const advice = 'check whether the handler crashes or blocks the process'
       return new HoldfastError('COMMAND_FAILED', `${crashes} hosts were lost while handling this commit; ${advice}`)
     }

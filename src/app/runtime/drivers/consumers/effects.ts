@@ -117,10 +117,10 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
     const encodedKey = encodeTuple(userKey)
     if (encodedKey.length === 0 || encodedKey.length > KEY_BYTES_MAX)
       throw invalidArgument('the key', userKey, '1 byte to 1 KiB')
-    return { slot: encodedKey, key: keys.index(shard.key, 'rows', ...decodeTuple(encodedKey)) }
+    return { encodedKey, key: keys.index(shard.key, 'rows', ...decodeTuple(encodedKey)) }
   }
   const write = (userKey: RowKey, value: Uint8Array | null) => {
-    const { slot: encodedKey, key } = locate(userKey)
+    const { encodedKey, key } = locate(userKey)
     const effects = activeEffects()
     const before = effects.rows.get(encodedKey)
     effects.rowBytes += (value?.length ?? 0) + (before === undefined ? encodedKey.length : -(before.value?.length ?? 0))
@@ -140,7 +140,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       write(key, null)
     },
     async get<T>(userKey: RowKey) {
-      const { slot: encodedKey, key } = locate(userKey)
+      const { encodedKey, key } = locate(userKey)
       const value = activeEffects().rows.get(encodedKey)?.value
       if (value === undefined) return db.get<T>(key)
       return value === null ? undefined : decode<T>(value)

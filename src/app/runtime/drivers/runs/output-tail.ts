@@ -52,7 +52,7 @@ export class OutputTail {
   /** Returns the writes that store the events. */
   append(contents: readonly OutputContent[]): RowWrite[] {
     if (contents.length === 0) return []
-    const segments = contents.map((content) => this.#number(content))
+    const segments = contents.map((content) => this.#assignPosition(content))
     const row = { last: lastPositionOf(segments.at(-1)!), bytes: encodeRow(segments) }
     this.#loose.push(row)
     const looseBytes = this.#loose.reduce((sum, { bytes }) => sum + bytes.length, 0)
@@ -80,7 +80,7 @@ export class OutputTail {
     return [...this.#merged, ...this.#loose].filter(({ last }) => comparePositions(last, after) > 0)
   }
 
-  #number(content: OutputContent): Segment {
+  #assignPosition(content: OutputContent): Segment {
     const segment = { ...content, first: this.#next! }
     const [revision, offset] = lastPositionOf(segment)
     this.#next = [revision, offset + 1]

@@ -28,10 +28,10 @@ export class TaskQueue {
    * is obsolete.
    */
   #waiting = new PriorityQueue<QueuedTask>()
-  #obsolete = 0
+  #obsoleteCount = 0
   /** Tasks that reached the front and whose runs have since been loaded. They get the next slots. */
   readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
-  #preparing = 0
+  #preparingCount = 0
   readonly #awaitingSlotsFrom = new WeakSet<WorkerLink>()
   readonly #full = new WeakSet<WorkerLink>()
   /** How many of this queue's jobs each worker has. */
@@ -41,7 +41,7 @@ export class TaskQueue {
   #isYielding = false
   #workerSeenMs: number
   /** Tasks that have yet to be marked as having no worker. Null while there is a worker. */
-  #unmarked: QueuedTask[] | null = null
+  #toMarkNoWorker: QueuedTask[] | null = null
 
   constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>, lost: LostTasks) {
     this.#lost = lost
@@ -60,12 +60,12 @@ export class TaskQueue {
     if (queued.isCancelled) queued.source.endCancelled(queued)
     if (!queued.isQueued) return
     this.#waiting.push(queued)
-    this.#unmarked?.push(queued)
+    this.#toMarkNoWorker?.push(queued)
     this.#requestSlotsSoon()
   }
 
   onClosed({ isQueued }: QueuedTask): void {
-    if (isQueued) this.#obsolete++
+    if (isQueued) this.#obsoleteCount++
   }
 
   /**
@@ -93,23 +93,23 @@ export class TaskQueue {
   /** Periodic maintenance: drops obsolete entries, requests slots, and detects that the task has no worker. */
   tick(): void {
     const { clock, limits } = this.#ports
-    if (2 * this.#obsolete > this.#waiting.size) this.#compact()
+    if (2 * this.#obsoleteCount > this.#waiting.size) this.#compact()
     if (this.#eligibleWorkers().length > 0) {
       this.#workerSeenMs = clock.monotonicMs()
-      this.#unmarked = null
+      this.#toMarkNoWorker = null
       if (this.size > 0) this.#requestSlotsSoon()
     } else if (limits.exceeds('noWorkerMs', clock.monotonicMs() - this.#workerSeenMs)) {
       for (const [queued] of this.#prepared.splice(0)) this.push(queued)
-      this.#unmarked ??= this.#waiting.toArray()
-      for (const queued of this.#unmarked.splice(-NO_WORKER_MARKS_PER_TICK)) queued.source.markNoWorker(queued)
+      this.#toMarkNoWorker ??= this.#waiting.toArray()
+      for (const queued of this.#toMarkNoWorker.splice(-NO_WORKER_MARKS_PER_TICK)) queued.source.markNoWorker(queued)
     }
   }
 
   #compact(): void {
     const queuedTasks = this.#waiting.toArray()
     this.#waiting = new PriorityQueue()
-    this.#obsolete = 0
-    this.#unmarked = null
+    this.#obsoleteCount = 0
+    this.#toMarkNoWorker = null
     for (const queued of queuedTasks) this.push(queued)
   }
 
@@ -125,7 +125,7 @@ export class TaskQueue {
   /** Returns how many jobs each worker should have, if all jobs are spread evenly over the workers that are not full. */
   #evenShare(): number {
     const workers = this.#eligibleWorkers().filter((worker) => !this.#full.has(worker))
-    const jobs = workers.reduce((sum, worker) => sum + this.#jobsAt(worker), this.size + this.#preparing)
+    const jobs = workers.reduce((sum, worker) => sum + this.#jobsAt(worker), this.size + this.#preparingCount)
     return workers.length === 0 ? Number.POSITIVE_INFINITY : Math.ceil(jobs / workers.length)
   }
 
@@ -147,7 +147,7 @@ export class TaskQueue {
   }
 
   #requestSlots(worker: WorkerLink, share: number): void {
-    const count = Math.min(this.#preparing > 0 ? this.#prepared.length : this.size, share - this.#jobsAt(worker))
+    const count = Math.min(this.#preparingCount > 0 ? this.#prepared.length : this.size, share - this.#jobsAt(worker))
     if (count <= 0 || this.#isYielding || this.#awaitingSlotsFrom.has(worker)) return
     this.#awaitingSlotsFrom.add(worker)
     const cancel = this.#workers.size > 1 ? this.#ports.clock.setTimer(GRANT_MS, () => this.#markFull(worker)) : null
@@ -168,7 +168,7 @@ export class TaskQueue {
   #fill(worker: WorkerLink, slots: number): number {
     let unused = slots
     let bytes = 0
-    while (unused > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && unused > this.#preparing))) {
+    while (unused > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && unused > this.#preparingCount))) {
       const [queued, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
       queued.isQueued = false
       if (!isWaiting(queued) || queued.isCancelled) continue
@@ -202,13 +202,13 @@ export class TaskQueue {
   #prepare(queued: QueuedTask, slots: number): void {
     let isAwaited = true
     const stopWaiting = () => {
-      if (isAwaited) this.#preparing--
+      if (isAwaited) this.#preparingCount--
       isAwaited = false
       cancel()
       this.#requestSlotsSoon()
     }
     const cancel = this.#ports.clock.setTimer(PREPARE_MS, stopWaiting)
-    this.#preparing++
+    this.#preparingCount++
     queued.isQueued = true
     queued.source.prepare(queued, (jobOf) => {
       // While the store is unavailable, more and more tasks are dequeued and time out. Requeue the excess to stay fair

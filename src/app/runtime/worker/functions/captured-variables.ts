@@ -59,7 +59,7 @@ export class CapturedVariables {
     for (const path of new Set(String(body).replace(STRING_OR_COMMENT, '').match(PATH))) {
       const [variable = '', ...properties] = path.split(/\??\./)
       const scope = scopes.find(({ object }) => variable in object)
-      if (scope !== undefined) snapshot.set(path, partsOf(properties.reduce(narrow, scope.object[variable])))
+      if (scope !== undefined) snapshot.set(path, partsOf(properties.reduce(propertyOf, scope.object[variable])))
     }
     return snapshot
   }
@@ -70,7 +70,7 @@ function signatureOf({ description, object }: ClosureScope): string {
 }
 
 /** A path ends at a collection, so that `items.push` stands for `items`. No getter is called. */
-function narrow(value: unknown, property: string): unknown {
+function propertyOf(value: unknown, property: string): unknown {
   return isPlainObject(value) ? Object.getOwnPropertyDescriptor(value, property)?.value : value
 }
 
@@ -87,7 +87,7 @@ function partsOf(value: unknown): unknown[] {
 function membersOf(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value
   if (value instanceof Map || value instanceof Set) return [...value.keys(), ...value.values()]
-  return isPlainObject(value) ? Object.keys(value).flatMap((key) => [key, narrow(value, key)]) : []
+  return isPlainObject(value) ? Object.keys(value).flatMap((key) => [key, propertyOf(value, key)]) : []
 }
 
 function isPlainObject(value: unknown): value is object {

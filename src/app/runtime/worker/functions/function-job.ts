@@ -166,7 +166,7 @@ export class FunctionJob implements WorkerJob {
     } catch (error) {
       if (!isMissingRow(error)) throw error
       // The job may have overtaken the commit of the last entries. The reply to a report waits for that commit.
-      await this.#exchange({ entries, results: [], turns: [], state: 'busy' })
+      await this.#sendReport({ entries, results: [], turns: [], state: 'busy' })
       if (!this.isStopped) await this.#function.catchUp(entries)
     }
   }
@@ -194,7 +194,7 @@ export class FunctionJob implements WorkerJob {
   async #store(values: readonly PendingValue[]): Promise<void> {
     // The job may have overtaken the commit that starts its run, and a sweep would delete the values of a missing run.
     if (this.#sequence === 0)
-      await this.#exchange({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
+      await this.#sendReport({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
     await Promise.all(values.map((value) => this.#host.values.store(value, () => !this.isStopped)))
   }
 
@@ -238,9 +238,9 @@ export class FunctionJob implements WorkerJob {
     const fault =
       state === 'leaving' && this.#fault !== null && !this.#isCancelled ? await this.#faultReport() : undefined
     const report = { entries, results: results.map((result) => result.report), turns, state, ...(fault && { fault }) }
-    const exchanged = this.#exchange(report)
-    if (state !== 'busy') this.#host.executions.expect(this.#cacheKey, exchanged)
-    await exchanged
+    const replied = this.#sendReport(report)
+    if (state !== 'busy') this.#host.executions.expect(this.#cacheKey, replied)
+    await replied
   }
 
   async #takeTurns(
@@ -303,7 +303,7 @@ export class FunctionJob implements WorkerJob {
   }
 
   /** Sends a report, and acts on its reply. */
-  async #exchange(content: Pick<FunctionReport, 'entries' | 'results' | 'turns' | 'state' | 'fault'>): Promise<void> {
+  async #sendReport(content: Pick<FunctionReport, 'entries' | 'results' | 'turns' | 'state' | 'fault'>): Promise<void> {
     if (this.isStopped) return this.#steps.resend(content.results)
     this.#sequence++
     const { job, serial } = this
@@ -318,10 +318,10 @@ export class FunctionJob implements WorkerJob {
     const response = await new Promise<HostReply>((resolve) => this.#host.sendReport(job, args, resolve))
     const [encoded] = response.type === 'outcomes' ? response.outcomes : []
     const reply = encoded && decode<FunctionReply>(encoded)
-    const isInStep = reply?.entries === content.entries + content.turns.length
-    if (reply === undefined || reply.work === null) return this.#end(isInStep && reply.isSuspended === true)
+    const areTurnsAccepted = reply?.entries === content.entries + content.turns.length
+    if (reply === undefined || reply.work === null) return this.#end(areTurnsAccepted && reply.isSuspended === true)
     this.#work = reply.work
-    if (isInStep) return
+    if (areTurnsAccepted) return
     this.#isStale = true
     this.#isLeaving = true
     // What the execution has done after the refused turn does not count, not even a fault.

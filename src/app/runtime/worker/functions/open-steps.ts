@@ -25,7 +25,7 @@ export class OpenSteps {
   readonly #byName = new Map<string, OpenStep>()
   /** By address: the open wait or handler, and the last wait that has received a signal. */
   readonly #listeners = new Map<string, OpenStep>()
-  readonly #served = new Map<string, OpenStep>()
+  readonly #lastReceivers = new Map<string, OpenStep>()
   /** The waits that nothing had awaited when they received their signals. */
   readonly #unawaited: OpenStep[] = []
   /** The warnings for the steps that had no handler when they failed. The function may still await them. */
@@ -62,7 +62,7 @@ export class OpenSteps {
     if (!takesSignals(step) || step.isCancelled) return
     this.#listeners.delete(addressOfWait(step.spec))
     if (hasSignal && !step.promise.isHandled) this.#unawaited.push(step)
-    if (hasSignal) this.#served.set(addressOfWait(step.spec), step)
+    if (hasSignal) this.#lastReceivers.set(addressOfWait(step.spec), step)
   }
 
   noteFailure({ name, promise }: OpenStep, message: string): void {
@@ -77,7 +77,7 @@ export class OpenSteps {
 
   /** Describes the signals that went to waits which had lost `Promise.race`, or which nothing has awaited. */
   ignoredSignals(): string[] {
-    const losers = [...this.#served.values()].filter(({ promise }) => promise.isIgnored)
+    const losers = [...this.#lastReceivers.values()].filter(({ promise }) => promise.isIgnored)
     const unawaited = this.#unawaited.filter(({ promise }) => !promise.isHandled)
     return [...losers.map(ignoredSignal), ...unawaited.map(unawaitedSignal)].slice(0, WARNINGS_MAX)
   }
@@ -111,10 +111,10 @@ export class OpenSteps {
   #listen(step: OpenStep): void {
     const address = addressOfWait(step.spec)
     const earlier = this.#listeners.get(address)
-    const served = this.#served.get(address)
+    const lastReceiver = this.#lastReceivers.get(address)
     if (earlier?.spec.type === 'handler') throw invalid('this signal has a handler; remove that, or use ctx.condition')
     if (earlier !== undefined) throw invalid(`an earlier wait for this signal is still open; ${RACE_ADVICE}`)
-    if (served?.promise.isIgnored) throw invalid(ignoredSignal(served))
+    if (lastReceiver?.promise.isIgnored) throw invalid(ignoredSignal(lastReceiver))
     this.#listeners.set(address, step)
   }
 }

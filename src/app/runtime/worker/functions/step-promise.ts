@@ -71,14 +71,14 @@ export class StepPromise extends Promise<unknown> {
   // biome-ignore lint/suspicious/noThenProperty: It is a promise.
   override then<A = unknown, B = never>(fulfilled?: Callback<A>, rejected?: Callback<B>): Promise<A | B> {
     this.#reactions.push({ fulfilled, rejected })
-    this.#noteCall({ fulfilled, rejected })
+    this.#noteCalledCallback({ fulfilled, rejected })
     return this.#subscribe(fulfilled, rejected)
   }
 
   settle(status: keyof Reaction, valueOrError: unknown): void {
     this.#lostRaces = this.#reactions.filter((reaction) => this.#isDecided(reaction)).length
     this.#status = status
-    for (const reaction of this.#reactions) this.#noteCall(reaction)
+    for (const reaction of this.#reactions) this.#noteCalledCallback(reaction)
     this.#settlers[status](valueOrError)
   }
 
@@ -87,7 +87,7 @@ export class StepPromise extends Promise<unknown> {
     return Object.values(reaction).some((callback) => typeof callback === 'function' && this.#called.has(callback))
   }
 
-  #noteCall(reaction: Reaction): void {
+  #noteCalledCallback(reaction: Reaction): void {
     const callback = this.#status && reaction[this.#status]
     if (typeof callback === 'function') this.#called.add(callback)
   }
