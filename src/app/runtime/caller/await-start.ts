@@ -4,7 +4,10 @@ import { START_WAIT_MS } from '../base/early-calls.js'
 
 const POLL_MS = { first: 5, last: 250 }
 
-/** Repeats a request while its run does not exist, because a start that an entity has sent may still be on its way. */
+/**
+ * Repeats a request to a run for a short time while it fails with `NOT_FOUND`. An entity starts a run by sending a
+ * message, so the entity's caller can learn the run's id before the run exists. `timeoutMs` is null if there is none.
+ */
 export async function onceStarted<T>(
   clock: Clock,
   timeoutMs: number | null,

@@ -1,4 +1,7 @@
-/** Helpers shared by the handles of workflow runs and consumers, which are entities with built-in commands. */
+/**
+ * Helpers for the handles of workflow runs, consumers and schedules. All of these are *built-in entities*: entities
+ * whose commands Holdfast defines. A type's *category* says which kind it is, or 'entity' for the user's own types.
+ */
 
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument, notFound } from '../../../common/base/arguments.js'
@@ -93,7 +96,7 @@ export async function callBuiltIn<Reply>(
 /**
  * Sends an operator's request that changes an entity and is safe to retry.
  *
- * @param doubt - The start of the error message, such as "room/1 may have been deleted".
+ * @param doubt - What may have happened, such as "room/1 may have been deleted". It starts the error message.
  *
  * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the request in time.
  */
@@ -102,6 +105,7 @@ export async function requestRepair(context: AppContext, request: HostRequest, d
     return await context.requests.query(request, context.timeoutMs).promise
   } catch (error) {
     const { code, message } = error as HoldfastError
+    // After a timeout, or an error that the SDK has retried until the timeout, an attempt may have taken effect.
     if (code !== 'DEADLINE_EXCEEDED' && errorCatalogue[code].retry !== 'sdk') throw error
     throw new HoldfastError('OUTCOME_UNKNOWN', `${doubt}: ${message}`, { cause: error })
   }

@@ -1,3 +1,7 @@
+/**
+ * The operator's calls for *dead letters*: messages from an entity or consumer that have failed for good. They are
+ * stored with their sender until they are resent or discarded.
+ */
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { DeadLetter, ListDeadLettersOptions, ResendDeadLetterOptions } from '../../model/app-types.js'
@@ -34,17 +38,21 @@ export async function repairDeadLetter(
   if (stored === undefined) return false
   if (op === 'resend' && stored.code === 'OUTCOME_UNKNOWN' && !options.force) throw mayRunTwice(stored)
   const doubt = `the dead letter ${messageId} may have been ${op === 'resend' ? 'resent' : 'discarded'}`
+  // The reply is false if the letter is gone. It was there a moment ago, so a lost attempt may have removed it.
   if (await requestRepair(context, request, doubt)) return true
   throw new HoldfastError('OUTCOME_UNKNOWN', `${doubt}: an earlier attempt or a concurrent request has removed it`)
 }
 
-/** The receiver has trimmed the log that would show whether the message ran, so only an operator can find out. */
+/**
+ * The error for a message of unknown outcome. Its receiver no longer has the commits that would show whether it ran.
+ */
 function mayRunTwice({ message: { id, name, type, to } }: DeadLetterMessage): HoldfastError {
   const problem = `the dead letter ${id} may already have run, so resending it could run ${name} twice`
   const advice = `check the state of ${type}/${to}, and then discard it, or resend it with { force: true } or --force`
   return new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
+/** Looks up a type that can have sent messages: an entity type or a consumer. */
 export async function requireSenderType(context: AppContext, type: string): Promise<StoredEntityType> {
   const { directory } = context
   if (!directory.entityTypes.has(type)) await directory.refresh()

@@ -1,3 +1,6 @@
+/**
+ * The operator's calls that list, rebuild, restore and delete entities. Changes go to the host that owns the entity.
+ */
 import { expectOptions } from '../../../common/base/arguments.js'
 import type { ListEntitiesOptions, RebuildEntityOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
@@ -32,7 +35,10 @@ export async function rebuildEntity(context: AppContext, { type, id }: EntityAdd
   return requestRepair(context, request, `${type}/${id} may have been rebuilt`)
 }
 
-/** Asks the owner of an entity to commit the state at the end of `tail`, which comes from its log or from a backup. */
+/**
+ * Asks the owner of an entity to restore an earlier state. `tail` is a snapshot with the commits after it, from the
+ * entity's own log or from a backup. The state after the last of them is committed as the new one.
+ */
 export type EntityRestorer = (
   address: EntityAddress,
   tail: LogTail,
@@ -54,6 +60,7 @@ export async function deleteEntity(context: AppContext, { type, id }: EntityAddr
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail, suspension } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
   if (!entityExists(tail) && suspension === null) return false
+  // The request names the revision that was seen, so that a retry cannot delete an entity that was created since.
   const request = { op: 'delete', type, id, revision: tail?.revision ?? 0 } as const
   await requestRepair(context, request, `${type}/${id} may have been deleted`)
   return true

@@ -1,4 +1,7 @@
-/** The caller's side of `App.eraseHistory` and what `Run.delete` shares with it (decision 0142). */
+/**
+ * The caller's side of erasing stored data for good (decision 0142): `App.eraseHistory`, and the helpers that it shares
+ * with `Run.delete`. The owner may answer with an *obstacle*, a text that says what the erasure has to wait for.
+ */
 import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { shardNumber } from '../../model/entity/rows.js'
@@ -45,7 +48,10 @@ export async function untilUnobstructed(
   }
 }
 
-/** This app's estimate of the time lags, so its next call to an erased id could otherwise look like a late retry. */
+/**
+ * Moves this app's estimate of the cluster's time past an erasure. An erased id keeps a *tombstone* with the time of
+ * the erasure, and refuses older calls as late retries. The estimate lags, so a new call could otherwise look older.
+ */
 export async function passTombstones({ directory }: AppContext): Promise<void> {
   await directory.syncTime().catch(() => {})
 }

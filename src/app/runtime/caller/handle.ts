@@ -26,8 +26,10 @@ export interface HandleContext extends WatchContext {
 export interface HandleSettings {
   readonly caller: string | null
   readonly timeoutMs: number
+  /** Whether queries may be answered from a state that is slightly out of date. */
   readonly isStale: boolean
   readonly key: IdempotencyKey | null
+  /** Set if the calls are made for a client of the HTTP service, which may be throttled. */
   readonly visitor?: Visitor | undefined
   /** Set if the handle comes from the `ctx.app` of a step. */
   readonly stepKeys?: StepKeys | undefined
@@ -55,6 +57,7 @@ export class EntityHandle {
     const commands = new Proxy(
       {},
       {
+        // `handle` is the object whose property is read. `#context in handle` rules out the prototypes themselves.
         get(plain, name, handle: object) {
           const isCommand = typeof name === 'string' && !RESERVED_NAMES.includes(name) && #context in handle
           return isCommand ? (...args: unknown[]) => handle.#call(name, args) : Reflect.get(plain, name, handle)
@@ -149,7 +152,8 @@ export class EntityHandle {
         args: this.#encode(values),
         ...(visitor && { visitor }),
       }
-      // A call with a key must not be cancelled, because its retry has the same id.
+      // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,
+      // because the user's retry has the same id, and would get the cancellation's failure.
       return context.requests.call(this.#target, call, timeoutMs, { cancelsIfUnknown: key === null })
     } catch (error) {
       return Promise.reject(error)
@@ -166,19 +170,29 @@ export function callTimeoutMs(timeout: unknown): number {
   return durationMs('timeout', timeout, { minMs: 1, maxMs: storeLimits.timeoutMsMax })
 }
 
-/** Adds the time to a key that is made from one of a step's keys. */
+/**
+ * Appends the step's time to a key that contains one of the step's keys. A step can be retried for longer than an
+ * entity remembers keys, and the time lets the entity refuse such a retry instead of running the command again.
+ */
 function withStepTime(text: string, keys: StepKeys | undefined): string {
   if (keys === undefined) return text
   const { own, compensates = own, issuedAt } = keys
   return text.includes(own) || text.includes(compensates) ? `${text}@${issuedAt}` : text
 }
 
+/** A key can end with the time of its first attempt, as in `order-7@1700000000000`. */
 function parseIdempotencyKey(text: string): IdempotencyKey {
   if (text === '') throw invalidArgument('the idempotency key', text, 'a string that identifies the call')
   const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
   return issuedAt === undefined ? { text } : { text, issuedAt: Number(issuedAt) }
 }
 
+/**
+ * Returns the id by which an entity recognizes the retries of a call. `scope` names the caller and the command.
+ *
+ * With a time in the key, the entity can look for the call in its log from that time on. Without one, it must store a
+ * record of the call, which the prefix asks for.
+ */
 export function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
   if (issuedAt !== undefined) return `${IDEMPOTENT_CALL_PREFIX}${scope}/${text}`
   return (

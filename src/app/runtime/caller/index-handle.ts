@@ -18,7 +18,10 @@ const BUILD_WAIT_MS = 3_000
 const BACKOFF = { initialMs: 20, maxMs: 500 }
 const ONE_QUERY = 'it takes one object, with the bounds and the options'
 
-/** Implements `App.index`. */
+/**
+ * Implements `App.index`, which reads a secondary index over the states of an entity type. An index that is still being
+ * built refuses reads with `FAILED_PRECONDITION`, so they are retried for a short time.
+ */
 export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]> {
   readonly #context: AppContext
   readonly #target: IndexSelector & { readonly type: string }
@@ -79,7 +82,7 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
     return this.#retryWhileBuilding(Math.min(BUILD_WAIT_MS, this.#context.timeoutMs), () => this.#send(request))
   }
 
-  /** The time counts from the first refusal, because a sleeping app has to start before it can build. */
+  /** Retries for `waitMs` from the first refusal. A deployed app without hosts must start one before it can build. */
   async #retryWhileBuilding<T>(waitMs: number, operation: () => Promise<T>): Promise<T> {
     const { clock } = this.#context
     let untilMs: number | null = null
@@ -95,6 +98,7 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
     }
   }
 
+  /** Any host of the type can answer. The request is routed by its `id` like a call, so a new id spreads the load. */
   #request(action: IndexRequest['action'], query: AnyQuery = {}): IndexRequest {
     const args = encodeChecked('the query', [query], this.#context.limits)
     return { op: 'index', ...this.#target, id: this.#context.newCallId(), action, args }
@@ -105,6 +109,9 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
   }
 }
 
+/**
+ * Given a definition, this adds the index's *signature*, by which a host notices that it defines the index differently.
+ */
 function targetOf(entity: unknown, name: string): IndexSelector & { readonly type: string } {
   if (typeof entity === 'string') {
     expectName('the entity type', entity)

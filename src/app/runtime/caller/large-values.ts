@@ -1,4 +1,7 @@
-/** The caller's side of large values: it uploads a run's input, and downloads its result. */
+/**
+ * The caller's side of *large values*: inputs and results of runs that are too large for a message. Such a value is
+ * stored in a bucket, and the run holds a `LargeValue` reference. This uploads an input, and downloads a result.
+ */
 
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isEqualValue } from '../../model/entity/equality.js'
@@ -20,12 +23,16 @@ import { type AppContext, requireEntityType } from './built-in.js'
 export function largeInputOf({ type, id }: RunAddress, input: unknown): PendingValue | null {
   if (typeof input !== 'object' && typeof input !== 'string') return null
   const bytes = encodeRunValue('the input', input)
+  // An input that merely looks like a reference is stored too, so that the run cannot mistake it for one.
   if (!isLargeValue(input) && bytes.length <= INLINE_INPUT_BYTES_MAX) return null
   const hash = hashOfBytes(bytes)
   return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
 }
 
-/** Returns what the start must carry: the reference, or a copy of the input if that fits and this caller may not store it. */
+/**
+ * Stores a large input, and returns the reference that the start must carry. If this caller lacks the permission to
+ * store it, this returns a copy of the input instead, provided that it fits into a run.
+ */
 export async function uploadInput(context: AppContext, workflow: string, pending: PendingValue): Promise<unknown> {
   // Nothing would ever delete the input of a workflow that does not exist.
   const { app } = await requireEntityType(context, 'workflow', workflow)

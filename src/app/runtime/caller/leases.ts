@@ -1,4 +1,10 @@
-/** The server's side of presence: it keeps the owners of entities informed of who watches them (decision 0096). */
+/**
+ * The HTTP server's side of *presence*: it tells the host that owns an entity who is watching it (decision 0096).
+ *
+ * The server holds a *lease* for each socket that watches the entity, and renews it every few seconds. If the server
+ * dies, its leases expire, and their callers are no longer present. A lease can also carry an *input*: a small value,
+ * such as the keys that a player holds down, which the entity reads in its *ticks* (its periodic real-time updates).
+ */
 import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import {
@@ -58,8 +64,8 @@ interface LeaseDeps {
 }
 
 /**
- * Renews the leases of all sockets of a process. Each entity gets one request per round, and the requests of a group
- * share one frame per owner.
+ * Renews the leases of all sockets of a process. Each entity gets one request every `RENEWAL_MS`. The entities of a
+ * group are renewed at the same moment, so that their requests to one host share a network message.
  */
 export class LeaseRenewer {
   readonly #deps: LeaseDeps
@@ -126,7 +132,9 @@ class EntityLeases {
   readonly #held = new Set<HeldLease>()
   /** The leases whose state has to be sent. */
   readonly #unsent = new Set<HeldLease>()
-  /** The callbacks of `whenDelivered`, oldest first. `after` is the number of requests that had been sent before. */
+  /**
+   * The callers of `whenDelivered`, oldest first. Each waits for the reply to a request whose number exceeds `after`.
+   */
   #waiters: { readonly after: number; readonly sinceMs: number; readonly resolve: () => void }[] = []
   /** Whether a request is scheduled or in flight. */
   #isSending = false
@@ -158,6 +166,7 @@ class EntityLeases {
 
   whenDelivered(): Promise<void> | null {
     if (!this.#isSending || this.#isClosed) return null
+    // Unsent changes go with the next request. If there are none, the request in flight is enough.
     const after = this.#unsent.size > 0 ? this.#requestsSent : this.#requestsSent - 1
     const sinceMs = this.#deps.ports.clock.monotonicMs()
     return new Promise((resolve) => this.#waiters.push({ after, sinceMs, resolve }))
@@ -212,7 +221,10 @@ class EntityLeases {
     this.#deps.router.send(request, (reply) => this.#onReply(reply, sent, coversAll))
   }
 
-  /** Whether a client is responsive is decided only now. So a process that resumes after a pause renews no dead socket. */
+  /**
+   * Builds the next request from the unsent leases. A lease is *lapsed* if it is abandoned or its client is silent.
+   * That is decided only now, so a process that resumes after a pause renews no dead socket.
+   */
   #takeRequest(): { request: LeasesRequest; sent: Set<HeldLease> } {
     const sent = new Set<HeldLease>()
     const renewed: RenewedLease[] = []
@@ -248,6 +260,7 @@ class EntityLeases {
     }
     this.#failures = 0
     if (reply.type === 'failure') this.#refuse(sent, new HoldfastError(reply.code, reply.message))
+    // The owner lacks this server's other leases, for example because the entity has just moved to it.
     if (reply.type === 'allLeasesNeeded') for (const lease of this.#held) if (!sent.has(lease)) this.#unsent.add(lease)
     if (coversAll) this.#resolveWaiters(({ after }) => after < this.#requestsSent)
     void Promise.resolve().then(() => this.#send())

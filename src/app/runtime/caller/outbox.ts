@@ -1,3 +1,4 @@
+/** The operator's calls for an *outbox*: the messages that an entity has sent, and that have not been delivered yet. */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { DiscardWaitingMessagesOptions, WaitingMessage } from '../../model/app-types.js'
 import { expectId, isId } from '../../model/entity/definition.js'
@@ -36,6 +37,7 @@ export async function discardOutbox(
     revision: tail.revision,
   }
   const doubt = `some messages from ${type}/${id} to ${options.to} may have been discarded`
+  // Each request discards a limited number. The revision in it protects the messages that are sent from now on.
   for (let total = 0; ; ) {
     const count = (await requestRepair(context, request, doubt)) as number
     if (count === 0) return total

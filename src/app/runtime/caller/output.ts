@@ -1,3 +1,10 @@
+/**
+ * Reads a run's *output*, the stream of the chunks that its tasks pass to `ctx.write`.
+ *
+ * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. Users get it
+ * as text that also has the run's `startedAt`, which tells the run from a later one with the same id. The run's owner
+ * replies with stored rows, which hold *segments*: consecutive chunks of one step, or a single other event.
+ */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { OutputEvent, OutputOptions } from '../../model/workflow/api/run-types.js'
@@ -59,6 +66,7 @@ function eventsOf(segment: Segment, { type, id, startedAt, after }: OutputReques
   const positionOf = (index: number) => formatPosition(startedAt!, [revision, offset + index])
   if (segment.type === 'chunks') {
     const { step } = segment
+    // The reader's position may lie inside the segment.
     const seen = after[0] === revision ? Math.max(0, after[1] - offset + 1) : 0
     const chunks = decodeChunks(segment).slice(seen)
     return chunks.map((chunk, index) => ({ type: 'chunk', step, chunk, position: positionOf(seen + index) }))
@@ -67,6 +75,7 @@ function eventsOf(segment: Segment, { type, id, startedAt, after }: OutputReques
     const { first: _, ...event } = segment
     return [{ ...event, position: positionOf(0) }]
   }
+  // A 'trimmed' segment stands for deleted events. That is an error only for a reader who continues from a position.
   if (comparePositions(after, STREAM_START) === 0) return []
   const problem = `the output of ${type}/${id} after this position is no longer kept`
   throw new HoldfastError('COMPACTED', `${problem}; read it again without a position`)

@@ -1,3 +1,7 @@
+/**
+ * The sending side of all requests to the hosts that own entities. A *call* runs a command, and is deduplicated by its
+ * id. A *query* is any request that is safe to repeat. A *poll* is a query that the host answers once it has news.
+ */
 import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
@@ -65,7 +69,8 @@ export class PendingRequest extends WheelTimer {
     try {
       this.resolve(unwrapOutcome(decode<Outcome>(outcome)))
     } catch (error) {
-      // Throttling is not committed, so it does not keep an earlier attempt from running.
+      // Unlike other rejections, throttling is not committed under the call's id. An earlier attempt that is still on
+      // its way may therefore run, and `fail` reports that the outcome is unknown.
       if (error instanceof ThrottledError && this.mayHaveRun) this.fail(error)
       else if (this.#end()) this.#reject(error)
     }
@@ -147,7 +152,8 @@ export class RequestTracker {
       this.#queues.set(name, queue)
       this.#sendSoon(queue)
     }
-    // Calls that have timed out behind a request that hangs must not pile up.
+    // Calls that have timed out behind a request that hangs must not pile up. The sum is an upper bound of the entries
+    // that are still needed, so this filters only when it removes at least half.
     if (queue.calls.length > 2 * (this.#count + (queue.cancellations?.size ?? 0)))
       queue.calls = queue.calls.filter((each) => !each.pending.isDone)
     const queued = { call, pending }
@@ -178,6 +184,9 @@ export class RequestTracker {
     this.#wheel.close()
   }
 
+  /**
+   * Counts a new request and starts its timeout. If the app is closed or overloaded, the request has already failed.
+   */
   #admit(bytes: number, timeoutMs: number | null): PendingRequest {
     expectNoTransaction()
     const { clock, limits } = this.#ports
@@ -201,7 +210,10 @@ export class RequestTracker {
     if (this.#count === 0) this.#onDrained?.()
   }
 
-  /** Replaces a call of unknown outcome. If its request is still in flight, the reply to that may settle the matter. */
+  /**
+   * Puts a cancellation in the place of a call of unknown outcome. If the call is still in flight, its reply may show
+   * that it did not run, or may settle the cancellation, which then need not be sent.
+   */
   #cancel(queue: CallQueue, queued: QueuedCall): void {
     // A cancellation must not be throttled.
     const { visitor: _visitor, ...call } = { ...queued.call, ...CANCELLATION }
@@ -218,7 +230,10 @@ export class RequestTracker {
     queued.pending = cancellation
   }
 
-  /** Polls instead of subscribing to the cancellations, which would keep every query that times out in an outage. */
+  /**
+   * Sends a query once the cancellations have ended. It checks them periodically, because a callback on their promises
+   * would keep each query in memory that times out during an outage.
+   */
   #attemptAfter(
     cancellations: readonly PendingRequest[],
     request: HostRequest,
@@ -279,6 +294,7 @@ export class RequestTracker {
     for (const { pending } of sent) pending.isSent = false
     if (reply.type === 'outcomes')
       for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
+    // With `failsFirstCall`, the failure concerns only that call, and the others are sent again at once.
     const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
     if (failsFirstCall) sent[0]!.pending.fail(reply)
     else if (reply.type === 'failure') {
@@ -303,7 +319,10 @@ export class RequestTracker {
   }
 }
 
-/** Also keeps the app's own timers and an in-process host from inheriting the async context of a transaction. */
+/**
+ * Throws inside the callback of a store transaction, which may run several times, and so would repeat the request. This
+ * also keeps the app's own timers, and a host in the same process, from inheriting the transaction's async context.
+ */
 export function expectNoTransaction(): void {
   expectOutsideTransaction('an entity, workflow or other part of an app', 'call it before or after the transaction')
 }

@@ -1,4 +1,9 @@
-/** The caller's side of `Run.delete` (decision 0142). */
+/**
+ * The caller's side of `Run.delete`, which erases a run with all its descendants (decision 0142).
+ *
+ * The children of a run are found in its log, as the messages that started them. If the logs may have a *gap*, an index
+ * of all descendants is searched too. An *obstacle* is a text that says what a deletion has to wait for.
+ */
 
 import type { StoredCommit } from '../../model/entity/commit.js'
 import type { LogTail } from '../../model/entity/log-tail.js'
@@ -56,11 +61,13 @@ class TreeDeletion {
     return this.#delete(this.#top)
   }
 
+  /** Deletes a run's descendants and then the run. `first` is the run as it was read before the first attempt. */
   #delete(first: StoredRun): Promise<void> {
     const context = this.#context
     const { key } = first
     return untilUnobstructed(context, `${entityName(key)} was not deleted`, async (attempt) => {
       const stored = attempt === 0 ? first : await readStoredRun(context, key)
+      // The run is gone, or the id has a new log, so somebody else has completed the deletion.
       if (stored === null || stored.tail.snapshot.createdAt !== first.tail.snapshot.createdAt) return null
       if (stored.run?.startedAt !== first.run?.startedAt) throw replacedError(key)
       if (stored.obstacle !== null) return stored.obstacle
@@ -79,6 +86,7 @@ class TreeDeletion {
         else this.#hasGap = true
       }
     }
+    // The concurrent loops share one iterator, so each candidate goes to one of them.
     await Promise.all(Array.from({ length: ancestor === this.#top ? CHILD_CONCURRENCY : 1 }, deleteRemaining))
   }
 
@@ -101,6 +109,7 @@ class TreeDeletion {
   /** Yields all runs under the same root. This asks every shard that has runs, which is why the logs are tried first. */
   async *#indexedRelatives(): AsyncGenerator<EntityKey> {
     const { db, directory } = this.#context
+    // `parentScope` begins with the workflow and the id of the root. A run without one is a root itself.
     const root = this.#top.run?.parentScope?.slice(0, 2).join('/') ?? entityName(this.#top.key)
     await directory.refresh()
     for (const [type, { category, shards }] of directory.entityTypes) {
@@ -115,7 +124,11 @@ class TreeDeletion {
   }
 }
 
-/** A chosen id may belong to a run that somebody else has started. A run's scope names all of its ancestors. */
+/**
+ * Whether a run really is a descendant. A parent may have chosen an id for its child that somebody else had already
+ * taken. A run's `parentScope` lists the workflow and id of each ancestor. An id without a run counts if it is
+ * generated.
+ */
 function descendsFrom({ key, run }: StoredRun, { key: ancestor }: StoredRun): boolean {
   if (run === undefined) return key.id.startsWith(CHILD_ID_PREFIX)
   const scope = run.parentScope ?? []

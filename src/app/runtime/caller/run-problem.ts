@@ -1,7 +1,8 @@
+/** Finds out why a run has no result yet, for the error message of a `result()` call that has timed out. */
 import type { Clock } from '../../../common/base/ports.js'
 import type { RunGraph } from '../../model/workflow/api/types.js'
 
-/** The caller's own timeout has passed already, and the store may be the reason. */
+/** This is short, because the caller's own timeout has passed already, perhaps because the store is slow. */
 const READ_TIMEOUT_MS = 500
 
 /** Says what keeps an open run from finishing. Returns null if nothing is wrong, or if the run cannot be read in time. */

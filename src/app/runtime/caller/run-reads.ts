@@ -1,4 +1,7 @@
-/** The caller's side of the requests that wait for a workflow function. */
+/**
+ * The caller's side of two kinds of request to a workflow function. An *update* is a signal whose sender waits for the
+ * handler's answer. A *published value* is one that the function offers to readers with `ctx.publish`.
+ */
 
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -9,7 +12,10 @@ import { onceStarted } from './await-start.js'
 import type { AppContext } from './built-in.js'
 import { awaitPoll } from './poll.js'
 
-/** Waits for the answer to an update that the run has queued, so no error may suggest that it had no effect. */
+/**
+ * Waits for the answer to an update. The run has queued the update already, so it may take effect whatever goes wrong
+ * here, and each failure to get the answer becomes `OUTCOME_UNKNOWN`.
+ */
 export async function awaitAnswer(
   context: AppContext,
   request: RunAddress & { update: string },
@@ -53,6 +59,7 @@ export async function* watchPublished(
   expectOptions(options, { signal: 'an AbortSignal or undefined' })
   let seen = 0
   for await (const { version, value } of followPublished(context, run, name, options.signal)) {
+    // Version 0 means that nothing has been published under this name yet.
     if (version !== seen && version !== 0) yield value
     seen = version
   }

@@ -47,12 +47,12 @@ import { deleteRun } from './run-deletion.js'
 import { findRunProblem } from './run-problem.js'
 import { awaitAnswer, followPublished, readPublished, watchPublished } from './run-reads.js'
 
-/** A busy function can take a turn between the read of its journal and the restart. */
+/** A restart is planned from the function's journal. If the function goes on meanwhile, the plan must be made again. */
 const RESTART_ATTEMPTS_MAX = 10
 
 /**
- * Implements `app.start`. Given a definition, it builds the graph in this process; given a name or a large input, it
- * leaves that to the host.
+ * Implements `app.start`. Given a definition, it builds the run's *graph* (the steps that are known at the start) in
+ * this process. Given only a name, or an input so large that it is uploaded first, it leaves that to the host.
  */
 export async function startRun(
   context: AppContext,
@@ -73,6 +73,7 @@ export async function startRun(
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
+  // If there is no option but the fairness key, the command takes just that string.
   const sentOptions = [priority, owner, labels, reuseId, signal].every((each) => each === undefined)
     ? fairnessKey
     : runOptions
@@ -82,6 +83,7 @@ export async function startRun(
     runCommands.start({ input: sentInput, options: sentOptions, graph }),
     'the graph and input',
   )
+  // If the reply has the run's start time, the handle keeps it, to tell this run from others with the same id.
   return typeof startedAt === 'number' ? new RunHandle(context, workflow, id, startedAt) : run
 }
 
@@ -114,7 +116,7 @@ export class RunHandle implements Run {
   readonly workflow: string
   readonly id: string
   readonly #context: AppContext
-  /** Set if the id is being reused, so that `result` cannot return that of a later run. */
+  /** Set if the id is being reused, so that `result` cannot return the result of a later run with the same id. */
   #startedAt: number | undefined
   #address: RunAddress
   #callKey: IdempotencyKey | undefined
@@ -154,21 +156,23 @@ export class RunHandle implements Run {
     return followPublished(this.#context, this.#address, name, signal)
   }
 
-  /** The first half of `update`. It returns the second, which waits for the answer. */
+  /** The first half of `update`: it has the run queue the update. It returns a function that waits for the answer. */
   async queueUpdate(name: string, data: unknown, idempotencyKey = this.#context.newCallId()) {
     expectId('idempotencyKey', idempotencyKey)
     const update = await this.#call(runCommands.update({ name, data, idempotencyKey }))
     return (waitMs: number | null) => awaitAnswer(this.#context, { ...this.#address, update }, waitMs)
   }
 
-  /** Returns a handle whose change is recognized as a repeat even after another run has taken over the id. */
+  /**
+   * Returns a handle whose calls have this idempotency key. A retry is then recognized even if the id has a new run.
+   */
   withCallKey(key: IdempotencyKey | undefined): RunHandle {
     const handle = this.#copy()
     handle.#callKey = key
     return handle
   }
 
-  /** Returns a handle that neither reads nor changes any other run with this id. It throws `FINISHED` instead. */
+  /** Returns a handle that is bound to the expected run. If another run has its id, the methods throw `FINISHED`. */
   expecting(expectedRun: ExpectedRun): RunHandle {
     const handle = this.#copy()
     handle.#address = { ...this.#address, expectedRun }
@@ -189,6 +193,7 @@ export class RunHandle implements Run {
     const { requests, polls } = this.#context
     const pending = requests.query(
       { op: 'result', ...this.#address, offset: 0, startedAt: this.#startedAt },
+      // Null means no timeout, and is passed on.
       waitMs && Math.max(1, waitMs - elapsedMs),
     )
     const end = () =>
@@ -253,6 +258,7 @@ export class RunHandle implements Run {
     try {
       return await this.retrySteps(task, options.force)
     } catch (error) {
+      // A run that has ended has no steps to retry. If it has no result, it starts over, which counts as one retry.
       const hasFailed = task === undefined && error instanceof RejectedError && error.code === 'FINISHED'
       if (hasFailed && (await this.#maybeStartOver(false))) return 1
       throw error
@@ -264,7 +270,7 @@ export class RunHandle implements Run {
     return this.#call(runCommands.retry({ step: task, force }))
   }
 
-  /** Replaces a run that has ended without a result. */
+  /** If the run has ended without a result, replaces it with a new run that has the same input, and returns true. */
   async #maybeStartOver(force: boolean | undefined): Promise<boolean> {
     const { status, input, startedAt } = await readRun(this.#context.db, await this.#key())
     if (!isFinished(status) || status === 'completed') return false
@@ -332,7 +338,7 @@ export class RunHandle implements Run {
     return readOpenGraph(this.#context.db, await this.#key())
   }
 
-  /** Checks the run after the read, since it could be replaced after an earlier check. */
+  /** Checks after the read that the run is the expected one. A check before it would miss a replacement in between. */
   async #read<T>(read: (db: AppContext['db'], key: EntityKey) => Promise<T>): Promise<T> {
     const { db } = this.#context
     const key = await this.#key()

@@ -71,7 +71,8 @@ export class RunQuery implements RunList {
   }
 
   async delete(): Promise<number> {
-    // Open runs are selected first, so that one which ends meanwhile is still found.
+    // The search goes through the statuses one by one, so it could miss a run that ends meanwhile. Selecting the open
+    // runs first prevents that. It is left out with a `limit`, which the two selections together could exceed.
     const isLimited = this.#filter.limit !== undefined
     const ids = new Set(
       isLimited ? [] : await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter),
@@ -88,6 +89,7 @@ export class RunQuery implements RunList {
     return this.#forEach(verb, await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter), action)
   }
 
+  /** Applies `action` to the runs concurrently, and counts those for which it returns true. `verb` is for the error. */
   async #forEach(verb: string, ids: readonly string[], action: (run: RunHandle) => Promise<boolean>): Promise<number> {
     const stored = await this.#registration()
     const remaining = ids.values()
@@ -117,7 +119,8 @@ export class RunQuery implements RunList {
     const { id, error } = failures[0]!
     const progress = `${changed} runs of ${this.#workflow} were ${verb}, but ${failures.length + skipped} may remain`
     const message = `${progress}; fix the cause and repeat. Run ${id}: ${error.message}`
-    // Every other code promises that nothing has changed.
+    // After a partial success the code must be OUTCOME_UNKNOWN, because every other code promises that nothing has
+    // changed.
     if (changed > 0 || failures.some((each) => each.error.mayHaveBeenApplied))
       throw new HoldfastError('OUTCOME_UNKNOWN', message, { cause: error })
     throw new HoldfastError(error.code, message, { cause: error, mayHaveBeenApplied: false })
@@ -128,7 +131,10 @@ export class RunQuery implements RunList {
   }
 }
 
-/** Whoever erases a user must learn that a run is left. */
+/**
+ * `#forEach` ignores rejections. But a run that is too active to be deleted must be reported, because the caller may be
+ * erasing a user's data. So this turns the rejection into an error.
+ */
 function failIfOpen(error: unknown): never {
   throw error instanceof RejectedError ? new HoldfastError('FAILED_PRECONDITION', String(error.details)) : error
 }

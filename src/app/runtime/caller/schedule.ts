@@ -1,3 +1,7 @@
+/**
+ * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the *scheduler*, has them
+ * all.
+ */
 import type { Logger } from '../../../common/base/ports.js'
 import { expectName } from '../../model/entity/definition.js'
 import type { Command } from '../../model/entity/typed-commands.js'
@@ -30,7 +34,11 @@ export function scheduleHandle(context: AppContext, schedule: Schedule | string)
   }
 }
 
-/** Sends a starting host's schedules to the scheduler, unless it would ignore them, as it does after a cold start. */
+/**
+ * Sends the schedules of a starting host to the scheduler. `generation` rises with each deploy, and is 0 for a host
+ * that was not deployed. Nothing is sent if the scheduler would ignore it, as when a sleeping app wakes with the same
+ * code.
+ */
 export async function registerSchedules(
   context: AppContext,
   logger: Logger,

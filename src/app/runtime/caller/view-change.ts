@@ -4,13 +4,21 @@ import { parseEdit, replacementText } from '../../model/entity/patch/edit-writer
 import { decode } from '../../model/entity/values.js'
 import type { ViewStep } from '../base/messages.js'
 
-/** The way from a watcher's value to the newest. Watchers with the same value share one, so it is converted once. */
+/**
+ * The steps from a watcher's value of a view to the newest one. A step is either an *edit* (a JSON patch of the value
+ * before) or an *outcome* (a whole value, or the view's error). Watchers with the same value share one `ViewChange`, so
+ * the steps are converted only once: to JSON for sockets by `edits`, or to values by `valuesAfter`.
+ */
 export class ViewChange {
-  /** Whether the change comes from another feed than the one before, as after the entity has moved to another host. */
+  /**
+   * Whether the steps come from another *feed* than the watcher's value did. A feed is a host's sequence of the values
+   * of one view, so there is a new one after the entity has moved to another host.
+   */
   readonly isNewFeed: boolean
   /** Whether `edits()` starts by replacing the whole value. */
   readonly isReplacement: boolean
   readonly #steps: readonly ViewStep[]
+  /** The value after each step, as far as a watcher has needed it. */
   readonly #values: unknown[] = []
   #edits: string | undefined
 
@@ -23,13 +31,17 @@ export class ViewChange {
   /** Returns the edits as JSON, separated by commas. Throws the view's error if that is its newest result. */
   edits(): string {
     if (this.#edits !== undefined) return this.#edits
+    // An outcome replaces the whole value, so the steps before the last one do not matter.
     const lastOutcomeAt = this.#steps.findLastIndex((step) => 'outcome' in step)
     const steps = this.#steps.slice(Math.max(0, lastOutcomeAt))
     this.#edits = steps.map((step) => ('edit' in step ? step.edit : replacementText(replyOf(step.outcome)))).join()
     return this.#edits
   }
 
-  /** Yields each value after `base`, which is the watcher's own, and throws at an error. They must not be modified. */
+  /**
+   * Yields the value after each step, starting from the watcher's own value `base`. It throws at a step that has the
+   * view's error. The values are shared, and must not be modified.
+   */
   *valuesAfter(base: unknown): Generator<{ position: number; value: unknown }> {
     let value = base
     for (const [at, step] of this.#steps.entries()) {

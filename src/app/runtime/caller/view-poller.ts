@@ -1,3 +1,11 @@
+/**
+ * Watches the *views* (read-only functions of the state) of entities, by long-polling the hosts that own them.
+ *
+ * A host keeps a *feed* for each watched view: a named sequence of its values. A watcher's *cursor* names a feed and
+ * its position in it, so that the host can send only the changes since. A *durable* view shows the committed state, and
+ * its positions are revisions. A *live* view shows the real-time state that an entity has in memory while it is
+ * watched.
+ */
 import { onAbort } from '../../../common/base/abort.js'
 import type { Clock } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
@@ -16,7 +24,9 @@ import { awaitPoll, type PollContext } from './poll.js'
 import type { PendingRequest } from './requests.js'
 import { ViewChange } from './view-change.js'
 
-/** No feed has this name, so the watcher gets the whole value. */
+/**
+ * The cursor of a watcher whose value comes from an earlier watch. No feed has this name, so it gets the whole value.
+ */
 const UNKNOWN_FEED = 'unknown'
 /** How long a watcher that has a value waits, if the entity's new host has no room for its feed. */
 const REFUSED_RETRY_MS = 1_000
@@ -28,7 +38,7 @@ export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' 
 
 export interface ViewWatchOptions extends WatchTarget {
   readonly caller: string | null
-  /** Set for a visitor of an HTTP service. See `ViewCursor`. */
+  /** Set if the watch is made for a client of the HTTP service. */
   readonly visitor?: Visitor | undefined
   /** The last revision that the watcher of a durable view has seen. */
   readonly from?: number | undefined
@@ -51,13 +61,15 @@ interface Poll {
   open: number
 }
 
-/** One watcher. It is a hand-written iterator, because a generator would cost several promises per socket and tick. */
+/**
+ * One watcher. It is a hand-written iterator, because a generator would cost several promises per socket and update.
+ */
 class ViewWatch implements AsyncIterableIterator<ViewChange> {
   readonly target: Omit<WatchRequest, 'cursors'>
   /** Watches with the same key can share a poll. */
   readonly key: string
   cursor: ViewCursor
-  /** Null once the watch waits for as long as it takes. */
+  /** The timeout for the first value. Null once that has come, and for a live view. */
   timeoutMs: number | null
   /** The poll in flight that lists this watch. */
   poll: Poll | null = null
@@ -74,7 +86,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
     this.target = { op: 'watch', type, id, view, args, isLive, ...(isList && { isList }) }
     this.key = JSON.stringify([type, id, isLive, isList, viewKeyOf(this.target)])
     this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.visitor ?? null]
-    // A live view has no value until somebody is present.
+    // A live view has no value until a caller is present in the entity, which may take any time.
     this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
     this.hasEnded = signal?.aborted === true
     this.#onReady = onReady
@@ -145,6 +157,7 @@ export class ViewPoller {
   readonly #enqueue = (watch: ViewWatch): void => {
     if (this.#deps.isClosed) return watch.end()
     if (this.#ready.size === 0) this.#deps.clock.defer(() => this.#flush())
+    // A poll has one timeout, so watches with different timeouts cannot share it.
     const key = watch.timeoutMs === null ? watch.key : watch.key + watch.timeoutMs
     const others = this.#ready.get(key)
     if (others === undefined) this.#ready.set(key, [watch])
@@ -178,6 +191,7 @@ export class ViewPoller {
       for (const watch of watches) watch.end()
       return
     }
+    // Delivery clears a watch's `poll`. The watches that still have one got nothing, and poll again.
     for (const update of reply.updates) this.#deliver(update, watches)
     for (const watch of watches) {
       if (watch.poll === null) continue
@@ -192,6 +206,8 @@ export class ViewPoller {
     const change = new ViewChange(update.steps, update.feed !== lastFeed)
     for (const watch of watches) {
       watch.poll = null
+      // The host has no room for the feed. A new watcher gets that error, but one with a value keeps it, and tries
+      // again.
       if (update.feed === null && watch.hasStarted)
         this.#deps.clock.setTimer(REFUSED_RETRY_MS, () => this.#enqueue(watch))
       else watch.deliver(update, change)

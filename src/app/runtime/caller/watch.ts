@@ -66,7 +66,9 @@ async function* watchView(
   let received: Versioned | undefined
   for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
     for (const { position: revision, value } of change.valuesAfter(received?.value)) {
-      // A new feed repeats the last revision, because its host may run other code for the view.
+      // When the entity moves to another host, that host sends the last revision again, because it may run other code
+      // for the view. The repetition is passed on only if the value differs. The revision `from` is known to the reader
+      // too.
       const isKnown: boolean =
         received === undefined
           ? revision === from

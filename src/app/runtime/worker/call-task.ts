@@ -1,3 +1,4 @@
+/** Calls the handler of a task, and checks that its result does not share a changed object with other runs. */
 import type { Handler } from '../../model/entity/definition.js'
 import { hasChangedSharedObject } from '../../model/entity/isolation/shared-objects.js'
 import { messageOf } from '../../model/entity/outcome.js'
@@ -5,6 +6,7 @@ import { decodeArguments } from '../../model/entity/values.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import { UnstorableResultError } from '../base/isolation.js'
 
+/** The results that have already caused a warning, so that each causes only one. */
 const reportedResults = new WeakSet<object>()
 
 /**
@@ -14,7 +16,7 @@ const reportedResults = new WeakSet<object>()
  */
 export async function callTask(handler: Handler, context: TaskContext, args: Uint8Array): Promise<unknown> {
   const returned = handler(context, ...decodeArguments(args))
-  // Record a synchronous result at once, because the next task starts before this function continues.
+  // Check a synchronous result at once. During the `await`, the next task may start and change a shared object.
   if (typeof (returned as PromiseLike<unknown> | null)?.then !== 'function') checkForSharing(context, returned)
   const result = await returned
   checkForSharing(context, result)

@@ -4,16 +4,18 @@ import { encodeChecked } from '../../model/entity/values.js'
 
 const CHUNK_BYTES_MAX = 64 * 1024
 const ATTEMPT_BYTES_MAX = 16 * 1024 * 1024
+/** Turns off the size check of `encodeChecked`, because a chunk has its own limit and error message. */
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
-/** Checks and encodes the chunks of one attempt, in a host or in a subprocess. */
+/** Checks and encodes the chunks (the values passed to `ctx.write`) of one attempt, in a host or in a subprocess. */
 export class ChunkEncoder {
   /** The size of all chunks so far. */
   bytes = 0
 
   /** @throws HoldfastError `INVALID_ARGUMENT` if the chunk cannot be stored, or `TOO_LARGE`. */
   encode(chunk: unknown): Uint8Array {
-    // Readers decode chunks as members of an array, whose header is the first byte here.
+    // Readers decode chunks as members of an array, so the chunk is encoded in one. The array's one-byte header is
+    // dropped.
     const bytes = encodeChecked('the chunk', [chunk], UNBOUNDED).subarray(1)
     if (bytes.length > CHUNK_BYTES_MAX) {
       const problem = `the chunk takes ${bytes.length} bytes; expected at most ${CHUNK_BYTES_MAX}`

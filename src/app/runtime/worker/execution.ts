@@ -1,3 +1,7 @@
+/**
+ * Runs one attempt of a task on a worker. The request to run it is a *job*, which takes one of the task's *slots* (its
+ * `concurrency`). Inline steps, which a workflow function defines with `ctx.step`, run in the same way.
+ */
 import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
 import { assert } from '../../../common/base/assert.js'
@@ -42,7 +46,9 @@ import { appForStep } from './step-app.js'
 
 /** A handler that is still running this long after its attempt has failed makes its run stuck. */
 const OVERDUE_AFTER_MS = 5_000
-/** A handler that ends within this time needs no notice of its start, because its outcome implies one. */
+/**
+ * A job with `reportsStart` tells its run that it has started, unless it ends within this time and so reports anyway.
+ */
 const START_NOTICE_DELAY_MS = 5
 /** A handler that ignores its abort signal keeps its slot for this long. */
 const SLOT_RELEASED_AFTER_MS = 60_000
@@ -53,7 +59,10 @@ interface Fault {
   readonly error: unknown
 }
 
-/** What a transaction step returns. The result is in the store, so it counts whatever else has happened to the attempt. */
+/**
+ * What the handler of a `ctx.transaction` step returns. The result was committed with the transaction, so the step
+ * completes even if the attempt has timed out or was cancelled.
+ */
 export class CommittedResult {
   readonly result: SizedValue
 
@@ -73,6 +82,7 @@ export interface WorkerJob {
   readonly isStopped: boolean
   readonly progress: Progress | undefined
   run(): Promise<void>
+  /** Tells a workflow function that its run has new work for it. */
   wake?(): void
   interrupt(): void
   cancel(): void
@@ -80,6 +90,7 @@ export interface WorkerJob {
   stop(): void
 }
 
+/** What a `JobExecution` needs of the `Worker`, or of the `InlineSteps` of a workflow function. */
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
@@ -120,6 +131,7 @@ export class JobExecution implements WorkerJob {
   #output: OutputSender | null = null
   #span: Span | undefined
   #isCancelled = false
+  /** Whether the handler has read `ctx.signal`. If not, a timeout or cancellation cannot have cut its work short. */
   #isSignalUsed = false
 
   /** The large result that must be stored before the outcome is reported. */
@@ -217,6 +229,7 @@ export class JobExecution implements WorkerJob {
     this.#host.report(this, { type: 'aborted' }, 0)
   }
 
+  /** Gives the job up without a report, because the run no longer waits for it. A running handler is signalled. */
   abort(reason: string): void {
     this.#output?.discard()
     if (this.#phase === 'waiting') {
@@ -249,6 +262,10 @@ export class JobExecution implements WorkerJob {
     return args
   }
 
+  /**
+   * Returns what runs the handler in a subprocess, or undefined to run it in this process. A subprocess is for isolated
+   * tasks, and for *suspects*: jobs that were repeatedly lost with their hosts, and may be causing the crashes.
+   */
   #isolation(): TaskIsolation | undefined {
     const { isolation } = this.#host.ports
     return this.#task.isolation !== null || (this.job.isSuspect && isolation?.isolatesSuspects) ? isolation : undefined
@@ -325,6 +342,10 @@ export class JobExecution implements WorkerJob {
     return this.#heartbeats
   }
 
+  /**
+   * Reports how the handler has ended. If the job was aborted before, a result is still reported, but as *late*: it
+   * does not complete the step, and only shows that the work was done.
+   */
   #end(ending: { readonly value: unknown } | { readonly error: unknown }): void {
     if (this.#phase === 'running') {
       const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
@@ -367,7 +388,10 @@ export class JobExecution implements WorkerJob {
     }
   }
 
-  /** A handler that reacts to its signal throws some kind of abort error, which says less than the reason. */
+  /**
+   * After a fault, the handler probably throws some kind of abort error in reaction to its signal. The fault says more,
+   * so it is reported instead. The exception is a timeout that the handler cannot have noticed.
+   */
   #outcomeOfThrow(error: unknown): JobOutcome {
     const fault = this.#fault
     if (fault === null || (fault.kind === 'timeout' && !this.#isSignalUsed)) return this.#outcomeOfError(error)
@@ -395,7 +419,7 @@ export class JobExecution implements WorkerJob {
     return { type: 'failed', error: message, failure, maxAttempts: 1, late: lateResultOf(value, 'the timeout') }
   }
 
-  /** The handler went on after the fault, so it may have had an effect whatever the error says. */
+  /** The handler went on after the fault, so the failure is not *definite*: the attempt may have had its effect. */
   #outcomeOfFault({ error }: Fault): JobOutcome {
     const outcome = this.#outcomeOfError(error)
     return outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome
@@ -417,6 +441,7 @@ export class JobExecution implements WorkerJob {
     this.#signalHandler(fault.error)
   }
 
+  /** Aborts `ctx.signal`, and starts the timer that notices a handler which ignores it. */
   #signalHandler(reason: unknown): void {
     this.#heartbeats?.stop()
     this.#cancelTimer()
@@ -441,6 +466,10 @@ export class JobExecution implements WorkerJob {
     userCode.runHandler(this.#scope, () => logger.log(level, message, fields))
   }
 
+  /**
+   * Decides whether and when the task is retried. A *deferral* is a retry that the handler has asked for with
+   * `RetryAfter`, and does not use up an attempt. A *definite* failure is one that is known to have had no effect.
+   */
   #outcomeOfError(error: unknown): JobOutcome {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
     const { type, id, task, attempt, deferrals = 0 } = this.job
@@ -464,7 +493,7 @@ export class JobExecution implements WorkerJob {
       delayMs,
       ...(isDeferral && { isDeferral }),
       ...(isDefinite && { isDefinite }),
-      // A transaction is rolled back instead.
+      // The step has had its effect, but its result is lost. That cannot happen to a transaction, which is rolled back.
       ...(error instanceof UnstorableResultError && !this.#task.isTransaction && { isResultLost: true }),
     }
   }
@@ -493,7 +522,10 @@ export function unstorableMessage(error: unknown): string {
   return code + messageOf(error)
 }
 
-/** A result that is large or cannot be stored is left out. What matters most is that the handler has succeeded. */
+/**
+ * Describes a result that came too late to complete its step. A value that is large or cannot be stored is left out,
+ * because the main point is that the handler has succeeded.
+ */
 function lateResultOf(value: unknown, cause: string): LateResult {
   const error = `the result came after ${cause}`
   try {
@@ -509,8 +541,12 @@ function keysOf({ keys }: Job): StepKeys {
   return keys
 }
 
+/** The `ctx` that a task's handler gets. */
 class Context implements TaskContext {
-  /** An own property, unlike a getter of the class, so that a spread of the context has the key too. */
+  /**
+   * Defines `idempotencyKey` for a step whose key could change after a restore from a backup, so that reading the key
+   * calls `onUnstableKey`. It is an own property and not a getter of the class, so that `{ ...ctx }` has the key too.
+   */
   static readonly #WATCHED_KEY: PropertyDescriptor = {
     enumerable: true,
     get(this: Context) {

@@ -13,7 +13,11 @@ interface HeartbeatEvents {
   onCheckpointDue(): void
 }
 
-/** Implements `ctx.progress` for one attempt. Heartbeats never leave the worker, so they cost almost nothing. */
+/**
+ * Implements `ctx.progress` for one attempt of a task. Each call is a *heartbeat*, which restarts the heartbeat timeout
+ * and never leaves the worker. A call with a value also leads to a *checkpoint*: the latest value is stored in the run,
+ * and the next attempt gets it as `ctx.lastProgress`.
+ */
 export class Heartbeats {
   progress: Progress | undefined
   readonly #clock: Clock
@@ -48,6 +52,7 @@ export class Heartbeats {
     this.#cancelCheckpoint?.()
   }
 
+  /** When the timer fires, it is set again for the time that remains. So a heartbeat need not touch the timer. */
   #watch(timeoutMs: number): void {
     const remainingMs = this.#lastBeatMs + timeoutMs - this.#clock.monotonicMs()
     if (remainingMs <= 0) this.#events.onMissed()

@@ -7,7 +7,7 @@ import type { EntityAddress, HostReply, Respond, RunRequest } from '../base/mess
 import type { AppPorts } from '../base/ports.js'
 import { ChunkEncoder } from './chunk-encoder.js'
 
-/** Each batch is a write to the store, so chunks are combined for this long. One that follows a pause is sent at once. */
+/** Each batch is a write to the store, so chunks are collected for this long. A chunk after a pause is sent at once. */
 const SEND_INTERVAL_MS = 50
 const BACKOFF = { initialMs: 10, maxMs: 1_000 }
 /** A batch is given up after about ten minutes, like a report. */
@@ -29,8 +29,10 @@ interface Batch {
 }
 
 /**
- * Implements `ctx.write` for one call of a handler. It sends the chunks to the run's owner in order, one batch at a time,
- * and repeats a batch until it is stored or refused. After a refusal, further chunks are dropped.
+ * Implements `ctx.write` for one call of a task's handler. Each written value is a *chunk* of the run's output stream.
+ *
+ * The chunks go to the host that owns the run, in order and one batch at a time. A batch is repeated until it is stored
+ * or refused. The owner refuses it if the attempt has been replaced, and all further chunks are then dropped.
  */
 export class OutputSender {
   readonly #ports: AppPorts
@@ -82,6 +84,7 @@ export class OutputSender {
     if (this.#phase !== 'sending') this.#sendNext()
   }
 
+  /** Drops the unsent chunks and all later ones, as after a refusal. */
   discard(): void {
     this.#phase = 'refused'
     this.#cancelTimer()
@@ -138,6 +141,7 @@ export class OutputSender {
   #onStored({ count, bytes }: ChunkBatch): void {
     this.#storedCount += count
     this.#trackUnsent(-bytes.length)
+    // A single waiting batch may still get more chunks, so it waits for the interval, unless a flush is waiting.
     const mayGrow = this.#waiting.length === 1 && this.#onFlushed === null
     if (mayGrow) this.#sendAfter(this.#sentAtMs + SEND_INTERVAL_MS - this.#ports.clock.monotonicMs())
     else this.#sendNext()

@@ -6,8 +6,11 @@ interface InternalHandle {
 }
 
 /**
- * Returns the `ctx.app` of a step. A step can be retried for longer than an entity remembers a key, and its key has no
- * time. These handles add the time, so an entity rejects a call that is too old instead of applying it again.
+ * Returns the `ctx.app` of a step: the app, except that its entity handles know the step's idempotency keys.
+ *
+ * A step can be retried for longer than an entity remembers an idempotency key, and a late retry would then run the
+ * command twice. So these handles append the step's time (`stepKeys.issuedAt`) to each key that is made from the step's
+ * own. The entity can then reject a call that is too old to be recognized.
  */
 export function appForStep(app: App, stepKeys: StepKeys): App {
   const handleOf = app.entity.bind(app) as unknown as (...args: unknown[]) => InternalHandle

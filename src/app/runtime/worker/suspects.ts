@@ -7,16 +7,18 @@ interface SuspectsDeps {
 }
 
 /**
- * Paces the jobs of a worker that were lost repeatedly, and may be crashing their hosts.
+ * Paces the *suspects* of a worker: jobs that were repeatedly lost with their hosts, and so may be causing the crashes.
  *
- * The first runs alone, so that the next crash can be attributed to it. Usually all of them are innocent, because the
- * hosts died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash among
- * several suspects counts against none, but a job that keeps being lost is no longer allowed to share.
+ * The first suspect runs alone, so that the next crash can be attributed to it. Usually all are innocent, because the
+ * hosts died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash while
+ * several suspects run counts against none of them. But a job that keeps being lost loses `mayJoinSuspects`, and must
+ * then run alone again.
  */
 export class Suspects {
   readonly waiting = new Set<WorkerJob>()
   readonly #running = new Set<WorkerJob>()
   readonly #deps: SuspectsDeps
+  /** How many suspects may run at once. It grows by one with each that ends, and is reset when none is left. */
   #runningMax = 1
   #isRunningAlone = false
 

@@ -5,8 +5,11 @@ import type { Respond } from '../base/messages.js'
 const RESERVATION_TICKS = 5
 
 /**
- * Enforces a task's `concurrency` on one worker. Shard owners request slots before they send jobs. Free slots are
- * divided evenly among the waiting owners, so the owner in the worker's own process is not favoured.
+ * Enforces a task's `concurrency` on one worker: each running job takes one *slot*.
+ *
+ * Jobs come from *owners*, the hosts that own the shards of the runs. An owner first requests slots, and then sends
+ * jobs into those that were reserved for it. Free slots are divided evenly among the waiting owners, so the owner in
+ * the worker's own process is not favoured. An `owner` argument is any object that identifies the connection.
  */
 export class TaskSlots {
   used = 0
@@ -57,6 +60,7 @@ export class TaskSlots {
     this.#reservations.delete(owner)
   }
 
+  /** Called periodically by the worker. It expires old reservations. */
   tick(): void {
     for (const [owner, reservation] of this.#reservations) {
       reservation.ticks++
@@ -78,6 +82,7 @@ export class TaskSlots {
   #grant(): void {
     for (const [owner, request] of this.#requests) {
       const count = Math.min(request.count, Math.ceil(this.#free() / this.#requests.size))
+      // The count is negative if the capacity has fallen below the slots in use.
       if (!(count > 0)) return
       this.#requests.delete(owner)
       this.#reservations.set(owner, { count, ticks: 0 })

@@ -1,3 +1,11 @@
+/**
+ * The part of a host that runs tasks and workflow functions.
+ *
+ * A *job* is one attempt of a task, or one stretch of work of a workflow function. Jobs come from *owners*: the hosts
+ * that own the shards of the runs. The worker sends *reports* of each job's progress and outcome back. An owner
+ * *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the job. A *suspect*
+ * is a job that was repeatedly lost with its host, and may be causing the crashes.
+ */
 import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'
@@ -63,6 +71,7 @@ export class Worker implements FunctionHost {
     start: (execution) => this.#startSoon(execution),
   })
   readonly #slice: TimeSlice
+  /** The reports that no owner has acknowledged yet. */
   readonly #reports = { count: 0, bytes: 0 }
   #unstarted: WorkerJob[] = []
   #phase: 'open' | 'draining' | 'closed' = 'open'
@@ -224,13 +233,16 @@ export class Worker implements FunctionHost {
     cancel()
   }
 
-  /** Backpressure: no slots are granted during shutdown or a pause, without a lease, or while too many reports are unacknowledged. */
+  /** Backpressure: no slots are granted while the worker takes no jobs, or has too many unacknowledged reports. */
   #isFull(): boolean {
     const { limits } = this.ports
     const { count, bytes } = this.#reports
     return !this.#takesJobs() || limits.exceeds('reportsMax', count) || limits.exceeds('hostBytesMax', bytes)
   }
 
+  /**
+   * A deployed host also needs its *lease*: it must have read its app's plan of hosts recently, or it may be obsolete.
+   */
   #takesJobs(): boolean {
     return !this.isDraining && this.ports.assignment?.hasLease() !== false
   }
@@ -239,6 +251,7 @@ export class Worker implements FunctionHost {
     if (!this.#takesJobs() || !this.#slots.get(job.task)!.maybeTake(owner)) return false
     this.jobsAccepted++
     const task = this.#tasks.get(job.task)!
+    // `isDurable` marks a workflow function, as opposed to a plain task.
     const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())
     this.#jobs.set(job.name, execution)
     if (!job.isSuspect) this.#startSoon(execution)
@@ -246,7 +259,10 @@ export class Worker implements FunctionHost {
     return true
   }
 
-  /** A suspect starts only after its run has recorded that, because the run's owner may die in the same crash. */
+  /**
+   * Reports that a suspect is about to run alone. `report` starts it once its run has committed that. Otherwise a crash
+   * that also kills the run's owner would leave no trace.
+   */
   #announceSuspect(execution: WorkerJob): void {
     this.ports.clock.defer(() => {
       if (!execution.isStopped) this.report(execution, { type: 'suspected' }, 0)
@@ -269,12 +285,13 @@ export class Worker implements FunctionHost {
     if (this.#unstarted.length > 0) this.ports.clock.setTimer(1, () => this.#startSome())
   }
 
-  /** While no owner followed the job, nobody could tell it about new work. */
+  /** Lets an owner follow an existing job. The job is woken, since it missed any new work while nobody followed it. */
   #reattach(owner: object, name: string, respond: Respond): void {
     this.#jobs.get(name)?.wake?.()
     this.#follow(owner, name, respond)
   }
 
+  /** Keeps `respond` until the worker no longer has the job. */
   #follow(owner: object, name: string, respond: Respond): void {
     const waitingOwners = this.#jobs.get(name)?.waitingOwners
     if (waitingOwners === undefined) return respond(DONE)

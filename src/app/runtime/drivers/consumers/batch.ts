@@ -8,7 +8,8 @@ import type { Shard } from '../../owner/shard.js'
 import type { DeliveredCommit, EncodedCommit } from '../../storage/consumers/items.js'
 
 /**
- * Decodes commits for one call of a consumer's handler, which may change what it gets. This runs the source's migrations.
+ * Decodes the commits that a consumer has read from its *source* entity type, into the objects that its handler gets.
+ * Each call of the handler gets new ones, because it may change them. Loading a state runs the source's migrations.
  *
  * @throws HoldfastError if this host's definition of the source cannot load a state.
  */
@@ -28,6 +29,7 @@ export function decodeBatch(shard: Shard, commits: readonly EncodedCommit[]): ob
   })
 }
 
+/** The state is stored as a snapshot, so it is loaded like an entity whose log has only that snapshot. */
 function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs: number): unknown {
   const { ports, router } = shard.host
   const { source } = shard.definition as ConsumerDefinition

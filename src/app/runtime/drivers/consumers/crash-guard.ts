@@ -5,10 +5,14 @@ import type { Shard } from '../../owner/shard.js'
 
 /** The number of crashes after which a single commit is quarantined. */
 const CRASHES_MAX = 3
-/** A batch that has crashed is split into batches of at most this size. One of this size is split into single commits. */
+/** A larger batch that has crashed is split into batches of this size. Any other is split into single commits. */
 const SUSPECT_BATCH_SIZE = 32
-/** A quarantine expires, because the code may have been fixed, or other code may have caused the crashes. */
+/**
+ * How long a quarantine lasts. Each further crash multiplies it by `factor`. It expires because the code may have been
+ * fixed, or other code may have caused the crashes.
+ */
 const QUARANTINE = { initialMs: 15_000, factor: 8, maxMs: 86_400_000 }
+/** How many of the latest hosts the record of an unfinished call lists. */
 const HOSTS_KEPT = 10
 const SILENT_HOST_POLL_MS = 200
 
@@ -23,12 +27,13 @@ interface GuardedPartition {
  * Stops the crash loop that results when a consumer's handler kills its process on one particular commit.
  *
  * After such a crash, that commit is in the first batch of the partition's next owner. So every new owner is on
- * *probation* until it has consumed one batch: it stores a record before each call of the handler, and clears it
- * afterwards. A leftover record from an unreachable host counts as a crash. A commit with too many crashes is
- * *quarantined*: it is dead-lettered, and not retried for a while.
+ * *probation* until it has consumed one batch: it adds itself to an `unfinished` record before each call of the
+ * handler, and clears the record afterwards. Each unreachable host in a leftover record counts as a crash. A commit
+ * with too many crashes is *quarantined*: it is *dead-lettered* (set aside, so that the partition can go on), and not
+ * retried for a while. Retries of dead letters are recorded in the same way.
  *
- * Most crashes have nothing to do with the handler, and each call on probation costs three writes. So only the commits of
- * the unfinished call are suspected, and they are split in two steps.
+ * Most crashes have nothing to do with the handler, and each call on probation costs three writes. So only the commits
+ * of the unfinished call are suspected. They are retried in smaller batches, and after another crash one by one.
  */
 export class CrashGuard {
   readonly #shard: Shard
@@ -46,17 +51,21 @@ export class CrashGuard {
     this.#survived = new BoundedMap(shard.host.ports.limits.deadLetterEntitiesMax + 1)
   }
 
-  /** Calls `handle`, or returns an error instead if the commits must be split up or dead-lettered. */
+  /**
+   * Calls `handle`, or returns an error instead, on which the driver splits the batch, or dead-letters a single commit.
+   */
   async run<T>(commits: readonly CommitId[], handle: () => Promise<T>): Promise<T | HoldfastError> {
     const [first] = commits
     if (first === undefined) return handle()
+    // The record of a call with one commit has the id of its entity. All larger batches share the record with id null.
     const id = commits.length === 1 ? first.id : null
     const { unfinished, deadLetters } = await this.#partition.state()
     const isDeadLetter = deadLetters.some((each) => each.id === id)
     if (isDeadLetter ? this.#survived.get(id) === first.revision : !this.#isOnProbation) return handle()
     const { router } = this.#shard.host
     const self = router.directory.self!
-    // A partition leaves a blocked host long before the watchdog kills it, so an endless loop would block every host.
+    // A silent host may be stuck in the handler. Its partition moves on long before its watchdog kills it, so wait
+    // until it responds or is gone. Otherwise an endless loop would block one host after another.
     const mayBeBlocked = (host: string) => router.responsiveLink(host) === null && router.mayBeWorking(host)
     while (unfinished.some(({ hosts }) => hosts.some(mayBeBlocked))) await this.#partition.wait(SILENT_HOST_POLL_MS)
     const { hosts = [], at = 0 } = unfinished.find((each) => each.id === id) ?? {}
@@ -65,8 +74,8 @@ export class CrashGuard {
     const crashes = others.filter(isLost).length
     this.#suspicion ??= suspicionOf(unfinished.find((each) => each.id === null && each.hosts.some(isLost)))
     const suspicion = this.#suspicion
-    // A quarantine can expire only once the commit is dead-lettered. Otherwise slow restarts could outlast it each
-    // time, and the partition would never get past the commit.
+    // A quarantine can expire only once the commit is dead-lettered. Otherwise it could expire during each slow
+    // restart, and the partition would never get past the commit.
     const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
     const mustSplit = suspicion.commits > 0 && commits.length > suspicion.batchSize
     if (id === null ? mustSplit : isQuarantined(crashes, elapsedMs)) {
@@ -79,6 +88,7 @@ export class CrashGuard {
     const result = await handle()
     await this.#partition.commit((ctx) => ctx.emit('callsCleared', [id]))
     if (isDeadLetter) this.#survived.set(id, first.revision)
+    // Only new commits count toward the end of the probation, and retries of dead letters do not.
     if (deadLetters.some((each) => each.id === first.id)) return result
     this.#hasHandledNewCommit = true
     suspicion.commits -= commits.length

@@ -1,4 +1,7 @@
-/** Stores copies of dead-lettered commits, because the source does not keep them once the offset has passed them. */
+/**
+ * The rows of a consumer's *dead letters*: commits that its handler has failed on, or that wait behind such a commit of
+ * the same entity. They are copied, because the source may delete a commit once the consumer's offset has passed it.
+ */
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
 import type { CommitId, DeadLetterRow } from '../../../model/consumer/partition.js'
 import { keys, type RowKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
@@ -12,7 +15,10 @@ interface DeadLetter extends CommitId, Pick<DeadLetterRow, 'error'> {
   state?: Uint8Array | undefined
 }
 
-/** The state has a row of its own, because it and the commit can each be as large as a row. */
+/**
+ * Returns the writes that store a dead letter. `error` is null for a commit that only waits behind another. The
+ * entity's state gets a second row, because the state and the commit can each be as large as a row.
+ */
 export function deadLetterRows(shard: ShardKey, commit: EncodedCommit, error: string | null): RowWrite[] {
   const key = keys.index(shard, 'failedCommits', commit.id, commit.revision)
   const row = { key, value: encode({ commit: commit.bytes, error } satisfies DeadLetterRow) }
@@ -43,7 +49,8 @@ export async function readDeadLetters(shard: Shard, id: string, limit: number): 
       break
     }
   }
-  // A deploy may have added `withState` since a commit was dead-lettered. Its size is not known, so it goes alone.
+  // A deploy may have added `withState` since a commit was dead-lettered. Its state must then be read from the source,
+  // and may be of any size, so only the first letter is returned.
   const [first] = letters
   if (!withState || first === undefined || letters.every(({ state }) => state !== undefined)) return letters
   first.state ??= (await readStates(db, sourceEntity(shard.key[0], source, id), [first.revision])).get(first.revision)

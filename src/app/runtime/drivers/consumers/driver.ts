@@ -35,9 +35,12 @@ const DEAD_LETTER_TIME_SLICE_MS = 1_000
 const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
 /**
- * Runs one consumer partition on the host that owns it. It passes one batch at a time to the handler, and commits the
- * effects with the new offset before it starts the next. Commits that keep failing are dead-lettered and retried
- * between batches.
+ * Runs one partition of a consumer on the host that owns it. A *consumer* passes the commits of an entity type, its
+ * *source*, to a handler. The partition is itself an entity, whose state has the *offset*: how far it has read.
+ *
+ * The driver passes one batch at a time to the handler. It commits the handler's *effects* (rows and messages) together
+ * with the new offset, before it starts the next batch. A commit that keeps failing is *dead-lettered*: it is copied
+ * aside, so that the partition can go on, and is retried between batches.
  */
 export class PartitionDriver implements ShardDriver<Activation> {
   readonly pacesMessages = true
@@ -48,8 +51,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
   readonly #crashGuard: CrashGuard
   readonly #stop = new AbortController()
   /**
-   * The dead-letter retry schedule: the monotonic time of the next retry, the rounds so far, and the entities remaining
-   * in this round.
+   * When dead letters are retried next, in monotonic time. A *round* retries each entity that has dead letters once,
+   * and `remaining` lists those that the current round has yet to retry. The backoff grows with the number of `rounds`.
    */
   #retry: { atMs: number; rounds: number; remaining?: string[] } = { atMs: Number.NEGATIVE_INFINITY, rounds: 0 }
   #wake = () => {}
@@ -83,20 +86,22 @@ export class PartitionDriver implements ShardDriver<Activation> {
   }
 
   onChange({ machine, committed }: Activation, step: Step | 'loaded'): void {
-    // The partition was evicted, and another host has advanced it since.
+    // The partition was evicted from memory and has a newer revision now, so another host must have taken it over.
     if (step === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
     this.#revision = machine!.revision
+    // A call is an operator's command, such as `retry` or `skip`, so the dead letters are retried at once.
     if (step !== 'loaded' && step.commit.cause.kind === 'call') this.#retry = { atMs: this.#nowMs(), rounds: 0 }
     this.#wake()
   }
 
   /**
-   * The main loop. If reading the source fails, it is restarted from the committed offset. Any other error releases the
-   * shard.
+   * The main loop. If reading the source fails, `start` runs it again from the committed offset. Any other error
+   * releases the shard.
    */
   async #run(): Promise<void> {
     const shard = this.#shard
     await this.#waitUntilRegistered()
+    // A new partition starts at the *origin*, the position in the source that was stored when the consumer was created.
     if ((await this.#state()).offset === null) {
       const key = keys.origin(shard.key, this.#definition.source.type, this.#definition.shards)
       const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))
@@ -116,8 +121,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
   }
 
   /**
-   * Leaves a deleted consumer idle, until a host that starts has registered it again. A deletion claims the shard after
-   * it has removed the registration, so one check after each claim is enough.
+   * Waits while the consumer is deleted, until a host that starts has registered it again. One check at the start is
+   * enough: a deletion removes the registration and then takes the shard away, which stops this driver.
    */
   async #waitUntilRegistered(): Promise<void> {
     const { type, shards, source } = this.#definition
@@ -171,6 +176,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
     )
   }
 
+  /** Commits a batch's effects, and moves the offset past its items. `deadLetters` are those that `rows` set aside. */
   async #advance(
     items: readonly SourceItem[],
     effects: BatchEffects,
@@ -194,7 +200,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
 
   /**
    * Calls the handler with retries, and returns its effects or the last error. `rows` must fit into the same commit as
-   * the effects.
+   * the effects. `keepsAttempts` means that the handler is not what has failed (the batch is too large, or is suspected
+   * of a crash), so its halves get all their attempts, instead of one each.
    */
   async #attemptBatch(commits: readonly EncodedCommit[], rows: readonly RowWrite[], maxAttempts: number) {
     const result = await this.#crashGuard.run(commits, () => this.#callWithRetries(commits, rows, maxAttempts))
@@ -217,11 +224,13 @@ export class PartitionDriver implements ShardDriver<Activation> {
     }
   }
 
+  /** Retries dead letters for one time slice, and returns true, if that is due. */
   async #maybeRetryDeadLetters(): Promise<boolean> {
     const retry = this.#retry
     const startMs = this.#nowMs()
     if (startMs < retry.atMs) return false
     if (!retry.remaining?.length) {
+      // Dead letters that an operator has skipped go first, because they can be removed without calling the handler.
       const skippedFirst = (await this.#state()).deadLetters.toSorted((a, b) => b.skipUpTo - a.skipUpTo)
       retry.remaining = skippedFirst.map(({ id }) => id)
     }
@@ -264,8 +273,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
   }
 
   /**
-   * Commits the effects, `rows` and the event from `record` atomically. First waits while one of their receivers has too
-   * many undelivered messages.
+   * Commits the effects, `rows` and the event that `record` emits, atomically. As backpressure, it first waits while a
+   * receiver of the effects' messages has too many undelivered ones.
    */
   async #commit(
     effects: BatchEffects,

@@ -1,3 +1,8 @@
+/**
+ * Calls the handler of a consumer with a batch of commits. The handler's *effects*, the rows that it puts or deletes
+ * and the messages that it sends, are only buffered here. The partition's driver commits them together with its new
+ * offset.
+ */
 import { expectOutsideTransaction } from '../../../../client/transactions/callback-scope.js'
 import { expectArgument, expectNoExtraArguments, invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -34,14 +39,18 @@ export class BatchEffects {
   hasReusedObject = false
   readonly #owner = Symbol()
 
-  /** @throws HoldfastError `COMMAND_FAILED` if the value holds the changes of another call. */
+  /**
+   * Checks that a value contains no object that another call of a handler has changed, such as a module-level constant.
+   *
+   * @throws HoldfastError `COMMAND_FAILED` if it does.
+   */
   expectUnshared(what: string, value: unknown): void {
     const isReused = expectUnshared(what, value, this.#owner)
     this.hasReusedObject ||= isReused
   }
 }
 
-/** The consumers whose handler has been called twice for one batch, to find out whose objects it reuses. */
+/** The consumers for which `runHandler` has made its second call, which it does only once for each. */
 const probed = new WeakSet<ConsumerDefinition>()
 
 /**
@@ -57,8 +66,9 @@ export async function runHandler(
   const definition = shard.definition as ConsumerDefinition
   const effects = await callOnce(shard, commits, stop)
   if (!effects.hasReusedObject || commits.length === 1 || probed.has(definition)) return effects
-  // The object may be a local total, or a constant that now mixes the data of several entities. Only a constant turns
-  // up again in a second call, which then fails.
+  // The handler has changed an object between two writes. That is fine for a local variable, such as a running total,
+  // but a module-level constant would now mix the data of several entities. To tell them apart, call the handler again:
+  // only a constant is the same object in the second call, and `expectUnshared` then fails that call.
   probed.add(definition)
   const what = `consumer ${definition.type} changed an object between two writes or messages`
   shard.host.ports.logger.log('warn', `${what}; it gets this batch again, to check that the object is not shared`)
@@ -123,6 +133,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
     const { encodedKey, key } = locate(userKey)
     const effects = activeEffects()
     const before = effects.rows.get(encodedKey)
+    // A second write to a row replaces the first, so the key counts once, and the earlier value no longer counts.
     effects.rowBytes += (value?.length ?? 0) + (before === undefined ? encodedKey.length : -(before.value?.length ?? 0))
     effects.rows.set(encodedKey, { key, value })
   }
@@ -150,8 +161,8 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       const sender = (name: string, ...args: unknown[]) => {
         const effects = activeEffects()
         expectMessageArguments?.(name, args)
-        // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
-        // committing.
+        // Nest the arguments as deeply as the commit will, so that a depth error is thrown to the handler, and not
+        // during the commit. The message is later sent with a decoded copy, which the handler cannot change.
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
         effects.expectUnshared('a message', args)
         effects.messageBytes += MESSAGE_BYTES + bytes.length

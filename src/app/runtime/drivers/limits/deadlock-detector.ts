@@ -1,3 +1,7 @@
+/**
+ * Breaks deadlocks between *limits*, which are semaphores across all hosts. For example, one run holds limit A and
+ * waits for B, while another holds B and waits for A. `findDeadlock` searches for such a cycle in the stored state.
+ */
 import { messageOf } from '../../../model/entity/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
@@ -15,12 +19,14 @@ import { findDeadlock, type Wait } from './deadlock-search.js'
 /** The exponential backoff between deadlock checks of one waiting run. Most waits are not deadlocks. */
 const DELAY_MS = { min: 1_000, max: 300_000 }
 /**
- * How often in a row a deadlock must be found, because a search does not read a snapshot. The run whose name sorts last
- * gives up first, so that the others usually need not.
+ * How often in a row a deadlock must be found before a run gives up. A search does not read a snapshot, so it can see a
+ * cycle that never existed. The *victim*, the run whose name sorts last, gives up first, so the others usually need
+ * not.
  */
 const SIGHTINGS = { victim: 2, others: 5 }
 const WAITS_SHOWN = 4
 
+/** The schedule of the checks of one waiting run. */
 interface Watch {
   dueMs: number
   delayMs: number
@@ -93,9 +99,13 @@ export class DeadlockDetector {
   }
 }
 
-/** Every deadlock has such a wait, because the limits of one step or run are acquired in a fixed order. */
+/**
+ * Whether a run waits for a limit while it, or one of its ancestors, holds another. Only such a run needs watching: the
+ * limits of a single step or run are acquired in a fixed order, and so cannot form a cycle by themselves.
+ */
 function hasNestedWait(run: RunState): boolean {
   if (!run.permits?.length) return false
+  // A run that waits for a limit of its own has not started, so only its ancestors' limits count.
   if (isWaiter(run, WHOLE_RUN)) return run.ancestorLimits !== undefined
   return heldLimitsOf(run).length > 0 && indexOf(run).size('waitingForPermit') > 0
 }

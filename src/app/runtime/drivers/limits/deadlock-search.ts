@@ -1,4 +1,8 @@
-/** Follows the wait-for graph of limits through the stored state of limiters and runs (decision 0090). */
+/**
+ * Searches for a deadlock among *limits*, which are semaphores across all hosts (decision 0090). A built-in entity, the
+ * *limiter*, grants a limit's *permits* to runs or to single steps. The search follows the wait-for graph through the
+ * stored state: from a limit to the holders of its permits, and from each holder to the limits that it waits for.
+ */
 import { shardNumber } from '../../../model/entity/rows.js'
 import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
@@ -25,7 +29,10 @@ export async function findDeadlock(deps: LivenessDeps, { run, limit }: Wait): Pr
   return waits?.some((each) => each.run === run && each.limit === limit) ? waits : null
 }
 
-/** Each method returns the waits that block its subject for good, or null. `path` lists the limits that led there. */
+/**
+ * Each method returns the waits that block its limit, holder or run forever, or null if that can still make progress.
+ * `path` lists the limits through which the search has come.
+ */
 class Search {
   readonly #deps: LivenessDeps
   #reads = 0
@@ -36,6 +43,7 @@ class Search {
 
   /** A limit is blocked if it is full, and all its holders are blocked. */
   async limit(id: string, path: readonly string[]): Promise<Wait[] | null> {
+    // The search has come back to this limit, so there is a cycle. An empty list means blocked, with no further waits.
     if (path.includes(id)) return []
     if (!this.#mayRead()) return null
     const { db, app } = this.#deps
@@ -55,9 +63,10 @@ class Search {
     const { workflow, id, tag } = parsePermitName(permitName)
     const run = await this.#read(workflow, id)
     const permit = run?.permits?.find((each) => tagOf(run, each) === tag)
-    // The grant or the release of this permit is on its way.
+    // The limiter and the run disagree, so the grant or the release of this permit is on its way.
     if (permit?.grant === undefined || !isNeeded(run!, permit)) return null
     const name = `${workflow}/${id}`
+    // A permit without a step (`node`) is held by the whole run.
     if (permit.node === undefined) return this.#run(name, run!, path)
     const limit = awaitedLimitOf(run!, permit.node)
     return limit === undefined ? null : this.#wait({ run: name, limit }, path)

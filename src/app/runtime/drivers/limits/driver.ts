@@ -18,8 +18,11 @@ import type { Shard } from '../../owner/shard.js'
 import { overflowOf } from '../../storage/inspect/limits.js'
 
 /**
- * Does the reads that the limiters of one shard need: it moves waiters from their rows to the front of the queue, and
- * applies the numbers of a new deploy to limiters that nobody calls.
+ * Does the I/O for the limiters of one shard. A *limiter* is the built-in entity that enforces a concurrency or rate
+ * limit, and like any entity it cannot read the store itself.
+ *
+ * Only the front of a limiter's queue is in its state, and the other waiters are in rows. When the front runs low, this
+ * driver *refills* it from the rows. It also applies the settings of a new deploy to limiters that nobody calls.
  */
 export class LimiterDriver implements ShardDriver<Activation> {
   readonly #shard: Shard
@@ -44,6 +47,7 @@ export class LimiterDriver implements ShardDriver<Activation> {
     this.#maybeRefill(activation)
   }
 
+  /** An empty step is enough, because `withEffects` applies changed settings in every step. */
   async #applySettings(): Promise<void> {
     for await (const activation of allEntities(this.#shard)) {
       const { key, machine } = activation
@@ -64,7 +68,7 @@ export class LimiterDriver implements ShardDriver<Activation> {
   async #refill(key: EntityKey, from: Position, changes: readonly RowWrite[]): Promise<void> {
     const shard = this.#shard
     const { db, limits } = shard.host.ports
-    // The waiter after the page tells where the remaining rows start.
+    // Read one waiter more than the front holds. Its position tells where the remaining rows start.
     const count = limits.inlineWaitersMax + 1
     await shard.commits.flushed()
     const read = await shard.fetch(async () => {

@@ -1,6 +1,9 @@
 /**
- * The jobs for which a watchdog recently killed its host. A blocked worker cannot report, and the run's owner may die
- * with it, so the watchdog leaves the failure in the store for whichever host finds the job lost.
+ * A stored list of the jobs (attempts of tasks) that have recently blocked their host's event loop.
+ *
+ * The *watchdog*, a separate thread, kills such a host. The blocked worker cannot report the failure, and the run's
+ * owner may be the same process. So the watchdog first adds the job to this list. Whichever host then finds the job
+ * lost reads the list, and counts a failed attempt, instead of just running the job again.
  */
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'
@@ -12,6 +15,7 @@ const ENTRIES_MAX = 32
 const WRITE_ATTEMPTS = 5
 const READ_OPTIONS = { timeout: 1_000 }
 
+/** A job's name contains its run's id, so only a hash of the name is stored. */
 export function storedJobName(name: string): string {
   return createHash('sha256').update(name).digest('base64url')
 }
@@ -24,6 +28,7 @@ export async function recordBlockedJob(db: Holdfast, app: string, job: BlockedJo
   const stored = { ...job, name: storedJobName(job.name) }
   const key = keys.blockedJobs(app)
   for (let attempt = 1; ; attempt++) {
+    // As a condition, version 0 means that the row must not exist.
     const { value = [], version = 0 } = (await db.getEntry<BlockedJob[]>(key)) ?? {}
     try {
       await db.put(key, [...value, stored].slice(-ENTRIES_MAX), { ifVersion: version, codec: 'msgpack' })

@@ -9,8 +9,8 @@ import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
 import { TaskQueue } from './task-queue.js'
 
 /**
- * Once a host is over its limit of outstanding tasks, a fairness key holding more than this share of the limit cannot
- * start runs.
+ * Once a host is over its limit of outstanding tasks, it rejects new runs of each *fairness key* (such as a tenant)
+ * that has more than this share of the limit. Keys with few tasks can still start runs.
  */
 const KEY_SHARE = 1 / 1_000
 
@@ -19,13 +19,14 @@ const KEY_SHARE = 1 / 1_000
  * in-memory `TaskQueue` per task definition. Tasks are pushed to workers; nothing polls the store.
  */
 export class Dispatcher {
+  /** The drivers of the workflow shards that this host owns. */
   readonly sources = new Set<TaskSource>()
   readonly values: RunValues
   readonly valueSweeper: ValueSweeper
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #workers = new Map<string, WorkerLink & { readonly isDisconnected: () => boolean }>()
-  /** The workers that have listed their jobs on their current connection. */
+  /** The workers that have told this host, on their current connection, which jobs they already have. */
   readonly #reconciled = new WeakSet<WorkerLink>()
   readonly #lost: LostTasks
   readonly #queues = new Map<string, TaskQueue>()
@@ -69,7 +70,7 @@ export class Dispatcher {
     return this.#queues.get(task)!
   }
 
-  /** Enqueues a task that a previous owner may have dispatched to any worker. */
+  /** Enqueues a task that a previous owner may have sent to any worker, once none can be running it unnoticed. */
   recover(queued: QueuedTask): void {
     const workers = [...this.#router.directory.workers].filter(([, { taskIds }]) => taskIds.includes(queued.task))
     queued.isQueued = false
@@ -79,6 +80,7 @@ export class Dispatcher {
     )
   }
 
+  /** Counts a task as outstanding, until `close`. */
   onOpened({ fairnessKey }: QueuedTask): void {
     this.#count(fairnessKey, 1)
   }
@@ -109,6 +111,7 @@ export class Dispatcher {
   }
 
   #add(name: string, link: HostLink, tasks: ReadonlySet<string>): void {
+    // A link counts its failed connections, so another count means that this connection has ended.
     const { failures } = link
     const isDisconnected = () => link.failures !== failures
     const worker = { name, tasks, isDisconnected, send: link.sendToWorker.bind(link, failures) }
@@ -118,6 +121,7 @@ export class Dispatcher {
     )
   }
 
+  /** Whether a worker may be running jobs that it has not listed to this host. */
   #isUnaccountedFor(name: string): boolean {
     const worker = this.#workers.get(name)
     const isListed = worker !== undefined && !worker.isDisconnected() && this.#reconciled.has(worker)

@@ -1,3 +1,13 @@
+/**
+ * The part of a host that drives the workflow runs of one shard that it *owns*. Each run is an entity, and an
+ * `Activation` is such an entity in memory.
+ *
+ * - A *job* is one attempt of a task at a worker, which sends *reports* back. A workflow function runs as a job too,
+ *   and reports its *turns*: in each, it has received the outcome of one step, and has run until it had to wait.
+ * - A host can lose a shard without noticing. To *confirm* ownership is to have the store check that it has not.
+ * - To *prepare* a task is to load its run and confirm ownership, which `maybeJob` cannot wait for.
+ * - To *reconcile* is to ask a worker which jobs it already has, and to *adopt* those that are still needed.
+ */
 import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
@@ -79,13 +89,13 @@ import { TransactionResolver } from './transaction-resolver.js'
 import { RunWaiters } from './waiters.js'
 
 /**
- * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
- * may have completed or terminated everything in its queue.
+ * A host dispatches only if it confirmed its ownership of the shard this recently. Otherwise its process may have been
+ * paused, and a new owner may have completed or terminated everything in its queue.
  */
 const CONFIRMATION_AGE_MS_MAX = 500
 /**
- * The same limit for prepared jobs. Sweeps reconfirm ownership within this time, so a prepared job does not repeatedly
- * lose its worker slot while it waits for another confirmation.
+ * The age limit for a task that has been prepared, and then waits for a worker's slot. `sweep` confirms ownership more
+ * often than this. With the shorter limit, such a task could need another confirmation each time that a slot is free.
  */
 const PREPARED_CONFIRMATION_AGE_MS_MAX = 5_000
 const LOAD_CONCURRENCY = 8
@@ -166,6 +176,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     const [first] = created
     if (run === undefined || first === undefined) return
     if (step === 'loaded') {
+      // An earlier owner may have dispatched these tasks, so hold them back until the workers have listed their jobs.
       for (const queued of created) queued.holds++
       void this.#reconciled.then(() => {
         for (const queued of created) {
@@ -174,9 +185,12 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
         }
       })
     } else {
-      // A function has no effects until its first report is committed, so it need not wait for this commit. If it runs
-      // on this host, its turn even joins the same batch. But a turn that kills its host then leaves no trace, and would
-      // kill each next owner too. So a run that an earlier owner may have seen waits, and its attempts are counted.
+      // A task is enqueued once this commit is durable. A function can start earlier, because it has no effects until
+      // its first report is committed. If it runs on this host, that report even joins the same write to the store.
+      //
+      // But if the function then kills this host, nothing has been stored, and it would kill each next owner too. So a
+      // run that an earlier owner may have seen (an *inherited* one) waits for the commit, and its attempts are
+      // counted.
       const isFunction = isFunctionNode(run, { number: first.jobId.node })
       const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run.startedAt)
       const startsEarly = isFunction && !isInherited
@@ -200,10 +214,13 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (request.op === 'answer' || request.op === 'published') return this.#waiters.serve(activation, request, respond)
     if (request.op === 'output') return this.#outputs.read(activation, request, respond)
     const report = decode<JobReport | FunctionReport>(request.args)
+    // Only the report of a workflow function has turns.
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
     if (this.#values.maybeStoreResult(activation, report, respond)) return
     const queued = this.#tasksByRun.get(request.id)?.get(report.jobId.node)
     if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
+    // Several workers can have copies of one job, if one was presumed lost. A report is *superseded* if the job is now
+    // only at other workers. A *late* outcome is from a job that was aborted, and a *notice* does not end its job.
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
@@ -211,7 +228,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
       (others.length > 0 && others.length === queued?.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
-      // A result whose output is incomplete leaves the task open. It is queued again when its worker drops the job.
+      // The job has ended at this worker, which so needs no abort. If the task stays open, because its output is
+      // incomplete, it is queued again when the worker drops the job.
       if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') queued.workers = others
       if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
         return respond(unavailable('the run cannot commit the report now'))
@@ -237,17 +255,23 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return maybeReadErasedSinceFreeze(activation, calls, resume) || this.#values.maybeHold(activation, calls, resume)
   }
 
-  /** The id may have passed to another caller's run since the call was authorized. That run's log must not get the call. */
+  /**
+   * Refuses a call that was authorized for an earlier run with this id, so that it stays out of the current run's log.
+   */
   refusalOf(machine: EntityMachine, { expectedRun }: Call): Outcome | null {
     if (expectedRun === undefined) return null
     return unexpectedRunOutcome({ id: machine.key.id, expectedRun }, (machine.state as RunEntityState).run)
   }
 
+  /** Returns what a run that this call may start derives its idempotency keys from. */
   dataForCall(activation: Activation): CauseSeed {
     return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedRunCountsFor(activation) }
   }
 
-  /** The server adds the other options of a start, such as labels, and may choose different ones for a retry. */
+  /**
+   * Returns the arguments in which the retry of a call must agree with the original. For a start, those are the input
+   * and the signal. The HTTP server adds the other options, such as labels, and may choose different ones for a retry.
+   */
   essentialArguments({ name, caller }: Call, values: readonly unknown[]): readonly unknown[] {
     if (name !== 'start' || caller !== INTERNAL_CALLER) return values
     const { input, options } = runCommands.start.parse(values)
@@ -290,6 +314,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     const activation = this.#shard.activations.get(queued.id)
     if (queued.reassignReason !== null || !activation?.machine) return null
     const run = guardedRunOf(activation)
+    // A function needs no confirmation, because it has no effects until an owner has committed its report.
     const needsConfirmation = !isFunctionNode(run, { number: queued.jobId.node })
     return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, queued)
   }
@@ -358,11 +383,13 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     const queued = this.#functionTaskOf(activation.key.id)
     const workers = queued?.workers ?? NONE
     const others = workers.filter(({ name }) => name !== report.host)
+    // A report is 'fenced' if its job may not append to the journal. Then only the results of its inline steps count.
+    // The claim, which identifies this period of ownership, is passed only if the job is known to be at the reporter.
     const kind = classifyReport(run, report, others.length < workers.length ? this.#shard.fence.claimId : null)
     let refusal: string | undefined
     let isRecorded = true
     if (kind === 'new' && !isPoll(asFunctionRun(run), report)) {
-      // The reply tells this worker all that it needs, so it must not be woken, or aborted when its job ends.
+      // Hide the reporter during the step, so that `onChange` neither wakes nor aborts it. The reply tells it all that.
       if (queued !== undefined) queued.workers = others
       isRecorded = activation.step((ctx: RunContext) => {
         refusal = recordFunctionReport(ctx, report)
@@ -375,6 +402,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
   }
 
+  /** Wakes the function's job if the run has new work for it. After `continueAsNew`, has old journals cleaned up. */
   #onFunctionChange(activation: Activation, run: FunctionRun, { commit }: Step): void {
     const { wakeups, round } = run.function
     const queued = this.#functionTaskOf(activation.key.id)
@@ -387,6 +415,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput !== undefined })
   }
 
+  /** A new run has taken over the id, so the journals and large values of its predecessor can go. */
   #onReplaced({ key }: Activation, { startedAt, hasOutput }: RunState): void {
     this.#journals.onNewRound({ run: key, startedAt, round: 0, hasOutput: hasOutput !== undefined })
     this.#shard.commits.afterCommit(() => this.#dispatcher.valueSweeper.onRunsErased())
@@ -415,6 +444,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 
+  /** Records in the run's history why a task is dispatched again, if it is. */
   #recordReassignment(activation: Activation, queued: QueuedTask): void {
     const { reassignReason, wasLost, jobId } = queued
     if (reassignReason !== null)
@@ -427,6 +457,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   /** Closes, creates and cancels the tasks of the steps that have changed. Returns the new ones. */
   #syncTasks(id: string, run: RunState | undefined, isLoaded: boolean): QueuedTask[] {
     const tasks = this.#tasksByRun.get(id) ?? new Map<number, QueuedTask>()
+    // If the run's index does not know which steps have changed, look at all of them.
     const changed =
       (run && indexOf(run).takeChanges()) ?? new Set([...tasks.keys(), ...Object.keys(run?.nodes ?? {}).map(Number)])
     const created: QueuedTask[] = []

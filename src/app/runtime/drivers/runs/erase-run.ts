@@ -1,4 +1,9 @@
-/** Deletes the rows of one run, when its retention has passed or when a caller asks for it. */
+/**
+ * Deletes the rows of one workflow run, when its retention has passed or when a caller asks for it.
+ *
+ * A run has a *log* of commits and snapshots, like any entity. It may also have a *journal* (the recorded progress of
+ * its function), rows of streamed output, idempotency records, and large values that are stored apart in a bucket.
+ */
 import { keys, type RowKey } from '../../../model/entity/rows.js'
 import { journalKeys } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
@@ -24,9 +29,13 @@ import { countErasedRun } from './erased-runs.js'
 import { trimOutput } from './output-store.js'
 import { ERASED_ROWS_MAX, readKeys } from './read-keys.js'
 
+/** The obstacle that is returned if the run is busy or has changed. It follows "because" in the caller's error. */
 export const RUN_IN_USE = 'it keeps changing; try again'
 
-/** Deletes a run for a caller, unless it has changed since the caller has read it and deleted its children. */
+/**
+ * Deletes a run for a caller, who has read it at `revision` and has deleted its children. If it has changed since, it
+ * may have new children, and is kept. Returns null once the run is gone, or else the reason why it is not.
+ */
 export async function deleteRun(shard: Shard, { id, revision, timeMs }: DeleteRunRequest): Promise<Obstacle | null> {
   const { db, limits } = shard.host.ports
   const key = { shard: shard.key, id }
@@ -34,6 +43,7 @@ export async function deleteRun(shard: Shard, { id, revision, timeMs }: DeleteRu
   if (tail === null) return null
   if (tail.revision !== revision || tail.timeMs !== timeMs) return RUN_IN_USE
   const version = await lastVersionOf(shard, id, revision)
+  // The run's idempotency records have entries in the index by which they expire, and those must go too.
   if ((await eraseRecords(shard, key, version)) > 0) {
     const { idempotencyRecordMs } = limits
     const period = { fromMs: tail.snapshot.createdAt + idempotencyRecordMs, toMs: timeMs + idempotencyRecordMs }
@@ -53,7 +63,8 @@ export async function maybeEraseExpired(shard: Shard, id: string, beforeMs: numb
   const { machine } = activation
   if (!machine?.listing || machine.listing.updatedAt >= beforeMs) return false
   if (!isLargeValue((machine.state as RunEntityState).run?.input)) return maybeErase(shard, activation, 'erasedAt')
-  // The sweeper spares a recent input, and a deployed app may be asleep for good by the time that it would not.
+  // A large input is deleted along with the run. The periodic sweep of values spares a recent input, and a deployed app
+  // may have gone to sleep for good before the input is old enough.
   const { revision } = machine
   const version = await lastVersionOf(shard, id, revision)
   const reloaded = await shard.load(id)
@@ -62,14 +73,21 @@ export async function maybeEraseExpired(shard: Shard, id: string, beforeMs: numb
   return isErased
 }
 
+/**
+ * Returns the store's version (timestamp) of a commit. Rows that were written later may belong to a new run with this
+ * id.
+ */
 async function lastVersionOf(shard: Shard, id: string, revision: number): Promise<number> {
   const entry = await shard.fetch(() => shard.host.ports.db.getEntry(keys.commit({ shard: shard.key, id }, revision)))
   return entry?.version ?? 0
 }
 
 /**
- * Deletes a run if it has ended and is idle, and returns whether it did. All its rows go in one batch, so a run is either
- * readable or gone. A log that is too long for one batch is truncated to a new snapshot, and deleted by the next call.
+ * Deletes a run if it has ended and is idle, and returns whether it did. `trace` is what the shard keeps to recognize
+ * late retries of the run's calls.
+ *
+ * The log goes in one batch, so a run is either readable or gone. A log that is too long for one batch is only
+ * truncated to a new snapshot, and the next call deletes the rest.
  */
 async function maybeErase(shard: Shard, loaded: Activation, trace: ErasureTrace): Promise<boolean> {
   const found = loaded.requireMachine()
@@ -77,12 +95,15 @@ async function maybeErase(shard: Shard, loaded: Activation, trace: ErasureTrace)
   const { key, revision, snapshotBytes } = found
   const { run, predecessor } = found.state as RunEntityState
   const lastOutputRow = run?.hasOutput ? await trimOutput(shard, { key, startedAt: run.startedAt }, revision + 1) : null
+  // One row more than fits shows that there are too many.
   const limit = ERASED_ROWS_MAX + 1
+  // A log without a snapshot has one row for each revision, so its keys need not be read. Newer rows sort first.
   const rows: RowKey[] =
     snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
       : await readKeys(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0), limit })
-  // A log without a journal is harmless, since the run has ended. A journal without a log would never be found.
+  // A journal that does not fit into the batch is deleted before the log. An ended run can do without its journal, but
+  // a journal without a log would never be found again.
   if (run !== undefined && (run.function !== undefined || predecessor !== undefined)) {
     const start = journalKeys.all(key)
     const span = { start, end: spanUnder([...start, run.startedAt]).end }

@@ -1,12 +1,14 @@
 /**
- * Gives a run other idempotency keys than an erased run with the same id had (decision 0146).
+ * Makes sure that a run gets other idempotency keys than an erased run with the same id had (decision 0146). Otherwise
+ * a payment provider, say, would take the new run's charge for a repetition of the old one.
  *
- * A shard's record counts the ids that it has erased, in `erasedRuns`, and a run's keys depend on the count of its id.
- * The counts have a bounded size: when they overflow, a new generation begins, which changes the keys of every id.
+ * A shard's record counts how often each id was erased, in `erasedRuns`, and a run's keys depend on the count of its
+ * id. The counts have a bounded size. When they overflow, a new *generation* begins, which changes the keys of every
+ * id.
  *
- * That would be wrong after a restore, when the starts of the lost history are repeated and must get the keys that they
- * had. So for some days a restored shard keeps a frozen copy of the counts, and writes a row for each id that it erases.
- * For an id without such a row, the copy is still correct.
+ * After a restore from a backup, that would be wrong. The runs that were started after the backup (the *lost history*)
+ * are started again, and must get the keys that they had. So for some days a restored shard keeps a *frozen* copy of
+ * the counts, and writes a row for each id that it erases. An id without such a row gets its keys from the copy.
  */
 import { keys, NO_VALUE, type RowKey, type RowWrite, type UseCounts } from '../../../model/entity/rows.js'
 import type { RunEntityState } from '../../../model/workflow/state/run.js'
@@ -20,7 +22,9 @@ import type { ShardServices } from '../../owner/services.js'
 import type { Shard } from '../../owner/shard.js'
 import { ERASED_ROWS_MAX, readKeys } from './read-keys.js'
 
-/** Providers redeliver a webhook for up to three days. */
+/**
+ * How long after a restore the copy is kept. Lost starts come again through webhooks, which are retried for three days.
+ */
 const FROZEN_MS = 3 * 24 * 3_600_000
 
 /** Whether a run in memory has a row that says that its id was erased since the freeze. Missing until a call needs it. */
@@ -34,7 +38,7 @@ export function erasedRunCountsFor(activation: Activation): UseCounts {
   return isFrozenCopyCorrect ? frozen : currentCountsOf(shard)
 }
 
-/** Holds the calls, and returns true, if `erasedRunCountsFor` needs a row that has not been read yet. */
+/** If `erasedRunCountsFor` needs a row that has not been read, returns true, reads the row, and then calls `resume`. */
 export function maybeReadErasedSinceFreeze(
   activation: Activation,
   { respond }: HeldCalls,
@@ -44,7 +48,7 @@ export function maybeReadErasedSinceFreeze(
   if (frozenCountsOf(shard) === undefined || erasedSinceFreeze.has(activation)) return false
   shard.read(() => shard.host.ports.db.getEntry(erasedRunKey(shard, key.id)), {
     done: (row) => {
-      // An erasure during the read knows better.
+      // If the run was erased during the read, `countErasedRun` has already stored a newer answer.
       if (!erasedSinceFreeze.has(activation)) erasedSinceFreeze.set(activation, row !== undefined)
       resume()
     },
@@ -64,8 +68,8 @@ export function countErasedRun(activation: Activation): RowWrite[] {
   const { summary } = shard.fence
   const before = currentCountsOf(shard)
   if (frozenCountsOf(shard) === undefined && isRecentlyRestored(shard)) summary.frozenRuns = before
-  // The id of a run from an earlier generation already has other keys. So retention, which erases old runs, starts at
-  // most one generation per retention period.
+  // A run from an earlier generation need not be counted, because the next run with its id gets other keys anyway.
+  // Retention erases only old runs, so it begins at most one generation per retention period.
   if (generation === before.generation) summary.erasedRuns = withUse(before, key.id)
 
   const frozen = frozenCountsOf(shard)
@@ -81,7 +85,9 @@ export function hasExpiredFrozenCounts(shard: ShardServices): boolean {
   return shard.fence.summary.frozenRuns !== undefined && !isRecentlyRestored(shard)
 }
 
-/** The counts go first, because they are wrong without their rows. */
+/**
+ * Deletes the frozen copy and its rows. The copy is marked 'expired' first, because it is wrong without all its rows.
+ */
 export async function dropFrozenCounts(shard: Shard): Promise<void> {
   const { commits, fence, key } = shard
   fence.summary.frozenRuns = 'expired'
@@ -112,8 +118,9 @@ function frozenCountsOf({ fence }: ShardServices): UseCounts | undefined {
 }
 
 /**
- * The cluster whose backup was restored would have begun the next generation at `expiresAtMs`, when it erased this run.
- * If it lived that long, its later runs had keys that the frozen copy does not give. Only an operator knows if it did.
+ * Called when the erasure of a run ends the frozen generation. The original cluster would have erased the same run at
+ * `expiresAtMs`, and begun the next generation then. If it lived that long, its later runs had keys that the frozen
+ * copy does not give. Only an operator knows how long it lived, so this logs a warning.
  */
 function maybeWarnOfLostGeneration(shard: ShardServices, expiresAtMs: number): void {
   const { router, ports } = shard.host

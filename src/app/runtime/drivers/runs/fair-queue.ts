@@ -1,9 +1,10 @@
+/** The in-memory queues that decide which task is dispatched next: by priority, and then in turn by fairness key. */
 import { PRIORITIES } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'
 
 /**
- * A FIFO queue with amortized constant-time operations, which neither `shift` on a long array nor taking a Set's first
- * item offers.
+ * A FIFO queue made of two stacks, with amortized constant-time operations. Neither `shift` on a long array nor taking
+ * a Set's first item offers that. `#front` has the oldest items in reverse order, and `#back` the newest in order.
  */
 class Fifo<T> {
   #front: T[] = []
@@ -31,6 +32,7 @@ class Fifo<T> {
 export class FairQueue<T> {
   size = 0
   readonly #queues = new Map<string, Fifo<T>>()
+  /** The keys that have items, in the order in which they are served. */
   readonly #rotation = new Fifo<string>()
 
   push(key: string, item: T): void {
@@ -66,6 +68,7 @@ export class PriorityQueue<T extends { readonly priority: Priority; readonly fai
   readonly #levels = PRIORITIES.map(() => new FairQueue<T>())
 
   push(item: T): void {
+    // Priority 1 is served first.
     this.#levels[item.priority - 1]!.push(item.fairnessKey, item)
     this.size++
   }

@@ -1,4 +1,9 @@
-/** Deletes the rows that a workflow function no longer needs. All deletes go through the shard's fence. */
+/**
+ * Deletes the rows that a workflow function no longer needs, so that a run which goes on forever has a bounded size.
+ *
+ * A *round* is the part of a run between two calls of `ctx.continueAsNew`, counted from 0. Each round has a *journal*
+ * of the function's *turns* (its reactions to outcomes). The run's *log* of commits and its output span all rounds.
+ */
 import type { StoredCommit } from '../../../model/entity/commit.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
@@ -16,8 +21,8 @@ import type { Shard } from '../../owner/shard.js'
 import { trimOutput } from './output-store.js'
 
 /**
- * Commits stay at least this long, because a repeated call is recognized by finding it in the log. So does output, or a
- * reader could not keep up with short rounds.
+ * Commits stay at least this long, because a repeated call is recognized by finding it in the log. Output stays just as
+ * long, so that its readers can keep up even if rounds are short.
  */
 const LOG_KEPT_MS = 600_000
 
@@ -35,11 +40,15 @@ export class JournalCleaner {
     this.#shard = shard
   }
 
-  /** Such a run must not be erased yet. The cleaner could otherwise delete the log of a new run with the same id. */
+  /**
+   * Whether a run is yet to be cleaned. It must not be erased until then, or the cleaner could delete the log of a new
+   * run with the same id.
+   */
   isPending(id: string): boolean {
     return this.#pending.has(id)
   }
 
+  /** Called when a run continues as new. Also called, with round 0, when a run replaces an earlier one with its id. */
   onNewRound(journal: NewRound): void {
     const wasIdle = this.#pending.size === 0
     this.#pending.set(journal.run.id, journal)
@@ -51,20 +60,23 @@ export class JournalCleaner {
       await eraseOldRounds(this.#shard, journal)
       const latest = this.#pending.get(id)!
       this.#pending.delete(id)
+      // Another round has begun meanwhile. The run goes to the end of the map, where this loop reaches it again.
       if (latest !== journal) this.#pending.set(id, latest)
     }
   }
 }
 
 /**
- * Erases the runs that this one has replaced, and its rounds before the previous one, with their commits and output. If
- * this is interrupted, the next round or the run's retention completes it.
+ * Erases all but the current and the previous round of a run, with their commits and output. It also erases the earlier
+ * runs with the same id. If this is interrupted, the next round or the run's retention completes it.
  */
 async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
   const { run, startedAt, round, hasOutput } = current
+  // Round 0 is the previous round, and stays.
   if (round === 1) return
   await shard.commits.flushed()
   const previous = { ...current, round: round - 1 }
+  // Keys sort by `startedAt` and then by round, and `ANSWERS_ROUND` is the lowest. So this span has the earlier runs.
   const end = journalKeys.round({ ...current, round: ANSWERS_ROUND })
   await eraseSpan(shard, { start: journalKeys.round({ run, startedAt: 0, round: 0 }), end })
   if (round > 0)
@@ -74,10 +86,11 @@ async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
   const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
   const { commit, snapshot } = await shard.fetch(() => lastRevisionsBefore(shard, run, beforeMs))
   if (hasOutput && commit > 0) await trimOutput(shard, { key: run, startedAt }, commit + 1)
+  // The log is cut just before a snapshot, so that the rest can still be loaded.
   if (snapshot > 1) await eraseLog(shard, run, snapshot - 1)
 }
 
-/** The first entries of a journal are withdrawals if the round was restarted before it had committed a turn. */
+/** Returns the first turn of a journal. It skips *withdrawals*, the entries with which a restart takes turns back. */
 async function firstTurnOf({ host }: Shard, journal: JournalId): Promise<StoredTurn | undefined> {
   for (let index = 0; ; ) {
     const entries = await host.ports.db.get<JournalEntry[]>(journalKeys.entries(journal, index))

@@ -12,8 +12,10 @@ interface LostTasksOwner {
 
 /**
  * Delays the requeueing of tasks whose worker has stopped responding, because it may only be busy and still running
- * them. A task is requeued once that worker has reported which jobs it has, has closed its connection, or has exceeded
- * its `taskLivenessTimeout`. Entities fail over much sooner, since reloading one is cheaper than repeating a task.
+ * them. A task is requeued once that worker has listed its jobs, has closed its connection, or has been silent for its
+ * `taskLivenessTimeout`. That is much longer than entities wait to fail over, because repeating a task costs more.
+ *
+ * While a task is here, it counts one of its `holds`, which keeps the task's queue from dispatching it.
  */
 export class LostTasks {
   readonly #ports: AppPorts
@@ -23,6 +25,7 @@ export class LostTasks {
    * it.
    */
   readonly #held = new Map<string, [QueuedTask, readonly string[]][]>()
+  /** The tasks that no worker can be running any more, and that `#requeue` has yet to take. */
   readonly #released: QueuedTask[] = []
 
   constructor(ports: AppPorts, owner: LostTasksOwner) {
@@ -41,6 +44,9 @@ export class LostTasks {
     else this.#held.set(silent, [[queued, workers]])
   }
 
+  /**
+   * Checks the held tasks again. One whose worker is accounted for may still have to wait for another of its workers.
+   */
   tick(): void {
     for (const [name, tasks] of this.#held) {
       if (this.#owner.isUnaccountedFor(name)) continue
@@ -54,10 +60,12 @@ export class LostTasks {
 
   readonly #requeue = coalesced(async () => {
     const tasks = this.#released.splice(0)
-    // Jobs that made a watchdog kill their host count as failed attempts. If this read fails, they just run once more.
+    // A job that blocked its host's event loop, so that the watchdog killed the host, counts as a failed attempt. If
+    // this read fails, such a job just runs once more.
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
     for (const queued of tasks) {
       queued.holds--
+      // Requeue a task that is still needed, unless it is in its queue already. Requeueing a cancelled task ends it.
       if (
         isWaiting(queued) &&
         !queued.source.failIfBlocked(queued, blocked) &&

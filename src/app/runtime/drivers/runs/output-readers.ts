@@ -18,7 +18,13 @@ interface ReaderGroup {
   readonly callers: Respond[]
 }
 
-/** Answers the long polls for one run's output. Readers pull, so nothing is queued for one that is slow. */
+/**
+ * Answers the long polls for one run's *output*, the stream of events that its tasks write with `ctx.write`. Readers
+ * pull, so nothing is queued for one that is slow.
+ *
+ * A reader names the position after which it wants events. The newest events, those after `tail.cachedAfter`, come from
+ * memory. A reader that is further behind *catches up* from the store.
+ */
 export class OutputReaders {
   readonly #shard: Shard
   readonly #key: EntityKey
@@ -39,6 +45,7 @@ export class OutputReaders {
     const group = { after, sinceMs: this.#shard.host.ports.clock.monotonicMs(), callers: [respond] }
     if (comparePositions(after, this.#tail.cachedAfter) < 0) return this.#catchUp(group)
     if (this.#maybeRespond(run, group)) return
+    // A reader's first poll does not wait, so that it learns at once that the run exists.
     if (isFirst) this.#respondEmpty(group)
     else join(this.#waiting, group)
   }
@@ -63,7 +70,8 @@ export class OutputReaders {
     const endedAs = isFinished(status) ? status : undefined
     if (rows.length === 0 && endedAs === undefined) return false
     const reply = this.#replyOf(rows, rows.at(-1)?.last ?? after, endedAs)
-    // Committed events are final even if the shard has been lost since, but a restart may have reopened the run.
+    // Events are final once they are committed. But to say that the run has ended, this host must confirm that it still
+    // owns the shard, because the run may have been restarted under a new owner.
     if (endedAs === undefined) this.#shard.commits.afterCommit(() => respondAll(callers, reply))
     else this.#shard.afterConfirmedCommit(() => respondAll(callers, reply))
     return true
@@ -81,14 +89,15 @@ export class OutputReaders {
       this.#catchingUp.delete(group.after.join())
       respondAll(group.callers, reply)
     }
-    // The rows may be those of a later run, if this one has been deleted meanwhile. The reader's next poll finds that out.
+    // If the run was deleted during the read, the rows may belong to a later run with its id. The reader then gets an
+    // empty page, and its next poll fails.
     const finishIfCurrent = async (reply: HostReply) => {
       const { machine } = await shard.load(this.#key.id)
       const { run } = (machine?.state ?? {}) as RunEntityState
       finish(run?.startedAt === this.#startedAt ? reply : this.#replyOf([], group.after))
     }
-    // The reply says that there are no other events up to `cachedAfter`. A replaced owner cannot know that, because it may
-    // have loaded a revision under which its successor is still writing.
+    // The reply promises that there are no other events up to `cachedAfter`, so ownership is confirmed first. If the
+    // shard has a new owner, that host may still be adding events before this position.
     shard.afterConfirmedCommit(() =>
       shard.readLast(() => readRows(shard.host.ports.db, this.#key, span), {
         done: ({ rows, upTo }) => void finishIfCurrent(this.#replyOf(rows, upTo)),

@@ -1,4 +1,9 @@
-/** Reads and trims the stored rows of output streams. */
+/**
+ * Reads and trims the stored rows of a run's *output*, the stream of the *chunks* that its tasks pass to `ctx.write`.
+ *
+ * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. A row is
+ * keyed by the position of its last event, and holds *segments*, each of which has consecutive events of one step.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey, RowKey } from '../../../model/entity/rows.js'
 import {
@@ -16,6 +21,7 @@ import { readKeys } from './read-keys.js'
 
 const PAGE_ROWS = 8
 const PAGE_BYTES_TARGET = 256 * 1024
+/** This many deletes fit into one store batch. */
 const TRIMMED_ROWS_MAX = 900
 
 /** `startedAt` tells a run from a later one with the same id. */
@@ -37,7 +43,10 @@ export async function readRows(db: Holdfast, run: EntityKey, { after, upTo }: { 
   return { rows, upTo }
 }
 
-/** Returns how many chunks of a step's writer are stored. `revision` is that of the commit that made it the writer. */
+/**
+ * Returns how many chunks are stored from a step's *writer*, the attempt that currently may write for it. `revision` is
+ * that of the commit that made it the writer. Its chunks are numbered, so this scans backwards for its last segment.
+ */
 export async function countChunks(db: Holdfast, run: EntityKey, step: string, revision: number): Promise<number> {
   const { start, end: streamEnd } = outputSpan(run, [revision, 0])
   for (let end = streamEnd, count = PAGE_ROWS; count === PAGE_ROWS; ) {
@@ -52,12 +61,14 @@ export async function countChunks(db: Holdfast, run: EntityKey, step: string, re
   return 0
 }
 
-/** The last trim of each shard. Trims take turns, because one could otherwise write a row that another has deleted. */
+/**
+ * The latest trim of each shard. Trims run one by one, or one could write its marker into a row that another deleted.
+ */
 const lastTrims = new WeakMap<Shard, Promise<unknown>>()
 
 /**
- * Deletes a run's events before a revision, oldest first. One row remains in their place, by which a reader notices that
- * it has missed them. Returns the key of that row, or null if there were no events.
+ * Deletes a run's events before a revision, oldest first. A marker row remains in their place, by which a reader
+ * notices that it has missed them. Returns the key of that row, or null if there were no events.
  */
 export function trimOutput(shard: Shard, run: RunIdentity, beforeRevision: number): Promise<RowKey | null> {
   const trim = () => trimPages(shard, run, beforeRevision)
@@ -75,6 +86,7 @@ async function trimPages(shard: Shard, { key, startedAt }: RunIdentity, beforeRe
     const { run } = (machine?.state ?? {}) as RunEntityState
     const last = found.pop()
     if (last === undefined || run?.startedAt !== startedAt) return null
+    // The last row of the page becomes the marker. The next page starts with that row, and deletes it in turn.
     const marker = encodeRow([{ type: 'trimmed', step: '', first: positionOfKey(last) }])
     shard.commits.add([...found.map((row) => ({ key: row, value: null })), { key: last, value: marker }])
     await shard.commits.flushed()

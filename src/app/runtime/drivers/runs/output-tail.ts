@@ -18,10 +18,12 @@ export interface OutputRow {
 }
 
 /**
- * The end of one run's output stream, in its owner's memory. It numbers new events, and keeps the newest rows for
- * readers. Some of those may not be committed yet.
+ * The end of one run's *output* (the stream of what its tasks pass to `ctx.write`), in the memory of the run's owner.
+ * It gives new events their positions, and keeps the newest rows for readers. Some of those may not be committed yet.
  *
- * A row with a few tokens is mostly its key. So such *loose* rows are merged into one once there are enough of them.
+ * A position is `[revision, offset]`: a commit of the run, and a count of the events since. A row is keyed by the
+ * position of its last event. Each append writes one row, which is often just a few words and so mostly its key. Such
+ * *loose* rows are merged into one once there are enough of them.
  */
 export class OutputTail {
   /** All events after this position are in memory. */
@@ -44,7 +46,9 @@ export class OutputTail {
     return this.#next !== null
   }
 
-  /** Numbers the next events under a commit that the run has just made, so that no earlier owner has used it. */
+  /**
+   * Numbers the next events under a commit that the run has just made. No earlier owner can have used that revision.
+   */
   startRevision(revision: number): void {
     this.#next = [revision, 1]
   }
@@ -56,6 +60,7 @@ export class OutputTail {
     const row = { last: lastPositionOf(segments.at(-1)!), bytes: encodeRow(segments) }
     this.#loose.push(row)
     const looseBytes = this.#loose.reduce((sum, { bytes }) => sum + bytes.length, 0)
+    // Merge at half the size limit of a batch of chunks, which keeps the merged row small.
     const isFull =
       this.#limits.exceeds('looseOutputRowsMax', this.#loose.length) ||
       this.#limits.exceeds('outputBatchBytesMax', 2 * looseBytes)
@@ -63,7 +68,7 @@ export class OutputTail {
     return merge.length > 0 ? merge : [this.#writeOf(row.last, row.bytes)]
   }
 
-  /** Returns the writes that merge the loose rows. Those rows are never written again. */
+  /** Returns the writes that merge the loose rows: the last row gets all their events, and the others are deleted. */
   merge(): RowWrite[] {
     const rows = this.#loose
     if (rows.length === 0) return []
@@ -87,6 +92,7 @@ export class OutputTail {
     return segment
   }
 
+  /** With `dedupKey`, a merge replaces an earlier write to the same row that is still waiting for its batch. */
   #writeOf(last: Position, value: Uint8Array | null): RowWrite {
     return { key: outputKey(this.#key, last), value, dedupKey: `output ${last.join()} ${this.#key.id}` }
   }

@@ -1,3 +1,10 @@
+/**
+ * The owner's side of a run's *output*: the stream of the *chunks* that its tasks pass to `ctx.write` (decision 0092).
+ *
+ * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a step, its
+ * *writer*, may add chunks. An attempt becomes the writer with its first batch, through a commit of the run. The stream
+ * also has events that come from the run's commits, such as a *reset*, which voids the chunks of an earlier attempt.
+ */
 import type { Step } from '../../../model/entity/machine.js'
 import { type Outcome, rejectionOutcome } from '../../../model/entity/outcome.js'
 import { encode } from '../../../model/entity/values.js'
@@ -38,8 +45,8 @@ interface Stream {
 }
 
 /**
- * Stores and serves the output streams of one shard's runs (decision 0092). Chunks go into the shard's batches, and so
- * through its fence, but need no commit of their run. A stream does not keep its run in memory.
+ * Stores and serves the output streams of one shard's runs. Chunks are written in the shard's batches, which fail if
+ * this host no longer owns it. But they need no commit of their run, and a stream does not keep its run in memory.
  */
 export class RunOutputs {
   readonly #shard: Shard
@@ -75,7 +82,7 @@ export class RunOutputs {
     this.#shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes: [encode(outcome)] }))
   }
 
-  /** Adds the resets and links of a step to its rows, so that they are committed with it. */
+  /** Adds the output events that a commit implies, such as resets, to its rows, so that both are stored atomically. */
   beforeCommit(activation: Activation, { commit: { events }, revision, rows }: Step): void {
     if (!events?.some(([name]) => isOutputEvent(name))) return
     const { tail } = this.#streamOf(activation, revision - 1)
@@ -90,7 +97,8 @@ export class RunOutputs {
     if (run?.startedAt !== stream.startedAt) return
     for (const number of stream.counts.keys()) if (!isWriting(run.nodes[number])) stream.counts.delete(number)
     stream.readers.publish(run)
-    // Retention deletes rows only at a time without writers, and a later merge must not bring them back.
+    // Merge the small rows as soon as no step is writing. Retention may delete them from then on, and a later merge
+    // would bring them back.
     const merge = stream.counts.size === 0 ? stream.tail.merge() : []
     if (merge.length > 0) this.#shard.commits.add(merge)
   }
@@ -110,9 +118,11 @@ export class RunOutputs {
   #append(activation: Activation, number: number, chunks: ChunkBatch, respond: Respond): void {
     const { tail, readers, counts } = this.#streamOf(activation)
     const count = counts.get(number)!
-    // The stream has lost acknowledged chunks, as after the restore of a backup.
+    // There is a gap: the stream has lost acknowledged chunks, as after the restore of a backup.
     if (chunks.index > count) return this.#shard.afterConfirmedCommit(() => respond(REFUSED))
+    // A batch with a lower index is a repetition, and is only acknowledged.
     if (chunks.index === count) {
+      // Positions start with a revision of the run. An empty commit gives one that no earlier owner has used.
       if (!tail.canAppend) {
         if (!activation.step(() => {})) return respond(NOT_NOW)
         tail.startRevision(activation.machine!.revision)
@@ -127,7 +137,10 @@ export class RunOutputs {
     this.#shard.commits.afterCommit(() => respond(DONE))
   }
 
-  /** Finds out whether the previous owner has stored the batch that the worker repeats. The worker then sends it again. */
+  /**
+   * Reads how many chunks of the writer a previous owner has stored. The worker is told to send its batch again, which
+   * can then be recognized as new or as a repetition.
+   */
   #recoverCount(activation: Activation, number: number, respond: Respond): void {
     const shard = this.#shard
     const { counts } = this.#streamOf(activation)
@@ -144,7 +157,9 @@ export class RunOutputs {
     shard.commits.afterCommit(() => shard.read(read, { done, failed: (error) => respond(failureOf(error)) }))
   }
 
-  /** A stream that is not in memory has no events after the commit `revision`. */
+  /**
+   * Returns a run's stream, and creates it if needed. All stored events of a new one are from `revision` or earlier.
+   */
   #streamOf(activation: Activation, revision = activation.machine!.revision): Stream {
     const { key } = activation
     const { startedAt, hasOutput } = runOf(activation)!
@@ -161,8 +176,11 @@ export class RunOutputs {
 }
 
 /**
- * Decides about the chunks of a report. Copies of a job share its number, so a copy that was presumed lost is told from
- * its replacement by where the owner has sent the job.
+ * Decides about the chunks of a report: 'append' if they come from the writer, 'open' if their sender becomes the
+ * writer, 'wait' if that cannot be decided yet, and otherwise 'refuse'.
+ *
+ * A job that was presumed lost may still be running, beside a replacement with the same job number. The two are told
+ * apart by the worker to which the owner has sent the job, or on one worker by `serial`, which is higher for the later.
  */
 function verdictOn(
   run: RunState | undefined,

@@ -1,3 +1,7 @@
+/**
+ * The types that the `Dispatcher` of a host shares with the drivers of the workflow shards that the host *owns*. When
+ * an attempt of a task is sent to a worker, it is called a *job*.
+ */
 import type { BlockedJob } from '../../../model/entity/rows.js'
 import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'
@@ -27,10 +31,11 @@ export interface QueuedTask {
   readonly jobId: JobId
   /** False once the run no longer needs this attempt, or this host has lost the shard. */
   isOpen: boolean
-  /** Whether the task is in its queue, about to be enqueued, or being prepared. */
+  /** Whether the task is in its queue, about to be enqueued, or waiting for `TaskSource.prepare`. */
   isQueued: boolean
-  /** The number of times that the task is being held back, because a worker may be running it unnoticed. */
+  /** How many reasons there are to hold the task back, each because a worker may be running it unnoticed. */
   holds: number
+  /** Whether the run has recorded that no worker has this task. */
   hasNoWorker: boolean
   /** The run is stopping, and waits until no worker has this attempt. */
   isCancelled: boolean
@@ -40,7 +45,7 @@ export interface QueuedTask {
   wasLost: boolean
   /** Whether this host has sent the attempt to a worker, or an earlier owner may have. */
   mayHaveStarted: boolean
-  /** For a workflow function, the last `FunctionState.wakeups` that its workers know of. */
+  /** For a workflow function, the run's count of new work when its workers were last told. A change wakes them. */
   wakeups?: number
   /** The workers that currently have the job. */
   workers: readonly WorkerLink[]
@@ -50,7 +55,10 @@ export interface QueuedTask {
 export interface TaskSource {
   /** Returns the job if it can be sent immediately, or null if `prepare` is needed first. */
   maybeJob(queued: QueuedTask): Job | null
-  /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
+  /**
+   * Loads the run, records any reassignment and confirms ownership of the shard. Calls `done` only if all that
+   * succeeds. `jobOf` builds the job, or returns null if the confirmation has become too old.
+   */
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void
   /** Ends a cancelled task, unless a worker may be running it. */
   endCancelled(queued: QueuedTask): void
@@ -61,10 +69,12 @@ export interface TaskSource {
   reconcile(worker: WorkerLink): Promise<void>
 }
 
+/** Whether a task needs a worker: it is still wanted, no worker has it, and nothing holds it back. */
 export function isWaiting({ isOpen, holds, workers }: QueuedTask): boolean {
   return isOpen && holds === 0 && workers.length === 0
 }
 
+/** `reassignReason` is set for a task of a run that was just loaded, which an earlier owner may have dispatched. */
 export function newQueuedTask(
   { source, id, reassignReason }: Pick<QueuedTask, 'source' | 'id' | 'reassignReason'>,
   run: RunState,

@@ -1,3 +1,4 @@
+/** Finds the keys of a run's rows, for the code that deletes them in batches. */
 import type { RowKey } from '../../../model/entity/rows.js'
 import type { Shard } from '../../owner/shard.js'
 

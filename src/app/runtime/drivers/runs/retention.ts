@@ -26,8 +26,8 @@ export function startRetention(shard: Shard, hooks: RetentionHooks): () => void 
   const { clock, limits } = shard.host.ports
   const { retentionMs } = workflowOf(shard.definition)
   /**
-   * Where the next scan of each status index starts. Earlier entries are deleted, and scanning them would only read
-   * tombstones.
+   * For each final status, the time from which the next scan of its index starts. Earlier entries are deleted, and
+   * scanning them would only read tombstones. `ABSENT` lists the ids that have a log but no run.
    */
   const fromMs = { completed: 0, failed: 0, cancelled: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
@@ -44,7 +44,7 @@ export function startRetention(shard: Shard, hooks: RetentionHooks): () => void 
 
 /**
  * Deletes the runs that reached a status in [`fromMs`, `beforeMs`). Returns the time from which the next pass must
- * scan.
+ * scan, which is that of the oldest run that could not be deleted yet, if there is one.
  */
 async function eraseAll(
   shard: Shard,
@@ -66,11 +66,15 @@ async function eraseAll(
     }
     await Promise.all(page.map(eraseOne))
     if (page.length < PAGE_RUNS) return nextMs
+    // Null sorts first, so this is the first possible key after the page.
     start = [...page.at(-1)!, null]
   }
 }
 
-/** Such a run is passed over for good. Loading it would record a failure, although nobody has asked for the run. */
+/**
+ * Whether a run is stored in a format that this release cannot load. Retention skips it for good, because an attempt to
+ * load it would record a failure, although nobody has asked for the run.
+ */
 async function hasOtherFormat(shard: Shard, id: string): Promise<boolean> {
   if (shard.activations.get(id)?.machine) return false
   const { tail } = await shard.fetch(() => readTail(shard.host.ports.db, { shard: shard.key, id }))

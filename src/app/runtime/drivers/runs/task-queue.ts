@@ -11,25 +11,28 @@ import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
  */
 const PREPARE_MS = 100
 const NO_WORKER_MARKS_PER_TICK = 200
-/** A worker that has granted no slot for this long is considered full, and the others take over its share. */
+/** A worker that has not granted a requested slot for this long counts as full, and the others take over its share. */
 const GRANT_MS = 100
 
 /**
- * The queue of one task definition, across all shards that this host owns. It requests slots from the workers that have
- * the task, and fills the granted slots by priority and fairness key, so that all workers get about the same number of
- * jobs. If there is no such worker for too long, it marks the waiting runs as stuck.
+ * The queue of one task definition, across all shards that this host owns. A worker has a *slot* for each *job*
+ * (attempt of the task) that it can run at once. The queue requests slots from the workers that have the task, so that
+ * all get about the same number of jobs. It fills the granted slots by priority, and round-robin by fairness key.
+ *
+ * A task at the front may first have to be *prepared*: its run is loaded, and ownership of its shard is confirmed. If
+ * no worker has the task for too long, the queue marks the waiting runs as stuck.
  */
 export class TaskQueue {
   readonly #ports: AppPorts
   readonly #task: string
   readonly #workers: ReadonlyMap<unknown, WorkerLink>
   /**
-   * Entries that were closed or found at a worker are removed lazily: when they reach the front, or when half the queue
-   * is obsolete.
+   * An entry becomes *obsolete* when its task is closed. Such entries, and those whose job was found at a worker, are
+   * removed lazily: when they reach the front, or when half the queue is obsolete.
    */
   #waiting = new PriorityQueue<QueuedTask>()
   #obsoleteCount = 0
-  /** Tasks that reached the front and whose runs have since been loaded. They get the next slots. */
+  /** The tasks that have been prepared, each with the function that builds its job. They get the next slots. */
   readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
   #preparingCount = 0
   readonly #awaitingSlotsFrom = new WeakSet<WorkerLink>()
@@ -81,6 +84,7 @@ export class TaskQueue {
       queued.workers = queued.workers.filter((holder) => holder !== worker)
       if (!queued.isOpen) return
       if (reply.type !== 'failure') queued.reassignReason = `host ${hostLabel(worker.name)} dropped the task`
+      // OVERLOADED means that the worker never took the job. After any other failure, it may still be running it.
       else if (reply.code !== 'OVERLOADED') {
         queued.reassignReason = `the task was lost: ${reply.message}`
         queued.wasLost = true
@@ -147,6 +151,7 @@ export class TaskQueue {
   }
 
   #requestSlots(worker: WorkerLink, share: number): void {
+    // While tasks are being prepared, ask only for as many slots as can be filled at once.
     const count = Math.min(this.#preparingCount > 0 ? this.#prepared.length : this.size, share - this.#jobsAt(worker))
     if (count <= 0 || this.#isYielding || this.#awaitingSlotsFrom.has(worker)) return
     this.#awaitingSlotsFrom.add(worker)
@@ -156,6 +161,7 @@ export class TaskQueue {
       cancel?.()
       if (reply.type !== 'slots') return this.#markFull(worker)
       this.#full.delete(worker)
+      // A request for no slots gives the unused ones back.
       if (this.#fill(worker, reply.count) > 0) worker.send({ op: 'slots', task: this.#task, count: 0 }, () => {})
       if (this.size > 0) this.#requestSlotsSoon()
     })
@@ -199,6 +205,9 @@ export class TaskQueue {
     })
   }
 
+  /**
+   * Has a task prepared. After `PREPARE_MS`, it stops counting as being prepared, so that other tasks can overtake it.
+   */
   #prepare(queued: QueuedTask, slots: number): void {
     let isAwaited = true
     const stopWaiting = () => {
@@ -211,8 +220,8 @@ export class TaskQueue {
     this.#preparingCount++
     queued.isQueued = true
     queued.source.prepare(queued, (jobOf) => {
-      // While the store is unavailable, more and more tasks are dequeued and time out. Requeue the excess to stay fair
-      // to other keys.
+      // While the store is unavailable, one task after another is dequeued and times out, and all become ready at once.
+      // Keep only enough for the slots, and requeue the others, so that they do not get ahead of other fairness keys.
       if (isAwaited || this.#prepared.length < slots) this.#prepared.push([queued, jobOf])
       else this.push(queued)
       stopWaiting()

@@ -26,8 +26,12 @@ interface Attempt {
 }
 
 /**
- * Finds out whether the transaction steps that are in doubt have committed, one at a time per run (decision 0093). This
- * takes no user code, so it also works when the worker is lost or the function is gone.
+ * Finds out whether a `ctx.transaction` step has committed, when its attempt has ended without a result, as in a crash
+ * of its worker (decision 0093).
+ *
+ * The step's transaction commits only while the run keeps an *intent row*, and it writes a *result row*. The run
+ * deletes the intent row when the attempt ends. From then on nothing can commit, so the result row exists exactly if
+ * the transaction has committed. Reading it takes no user code, so this works even if the workflow's function is gone.
  */
 export class TransactionResolver {
   readonly #shard: Shard
@@ -40,6 +44,7 @@ export class TransactionResolver {
     this.#storage = storage
   }
 
+  /** Starts to resolve a step of the run that needs it. A run's steps are resolved one at a time. */
   onChange({ key }: Activation, run: RunState): void {
     const step = this.#active.has(key.id) ? undefined : indexOf(run).find('awaitingResolution')
     if (step === undefined) return
@@ -83,7 +88,10 @@ export class TransactionResolver {
       throw new Error('the run cannot commit now')
   }
 
-  /** A step that has committed must complete, so a result for which the run has no room is stored apart. */
+  /**
+   * A step that has committed must complete. So if the run has no room for its result, this stores the result apart,
+   * and returns a reference. A result that is tiny, or is a reference already, stays as it is.
+   */
   async #fitIntoRun(attempt: Attempt, result: SizedValue): Promise<SizedValue> {
     const run = runOf(await this.#shard.load(attempt.run.id))
     if (
@@ -101,7 +109,7 @@ export class TransactionResolver {
   }
 }
 
-/** A later attempt may have committed since the result row was read. */
+/** Whether the step still waits for the resolution of this very attempt. What was read says nothing of a later one. */
 function isUnresolved(run: RunState | undefined, { startedAt, node, jobNumber }: Attempt): boolean {
   const step = nodeOfJob(run, { startedAt, node })
   return step !== undefined && awaitsResolution(step) && step.jobNumber === jobNumber

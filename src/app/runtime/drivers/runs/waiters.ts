@@ -15,6 +15,7 @@ import type { Shard } from '../../owner/shard.js'
 
 /** A waiting caller must repeat its request after this time, so callers that have gone away do not accumulate. */
 const WAIT_MS = 20_000
+/** The caller retries after `UNAVAILABLE`, so this makes it poll again. */
 const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not finished yet' })
 
 interface Waiter {
@@ -25,11 +26,15 @@ interface Waiter {
 }
 
 /**
- * Holds the long polls of one shard for results, answers to updates and published values. A waiter does not keep its
- * run in memory.
+ * Holds the long polls for the runs of one shard. A caller can wait for a run's `result`, for the `answer` to an update
+ * (a signal with a reply), or for a change of a value that the run has `published` with `ctx.publish`.
+ *
+ * A waiter does not keep its run in memory. A reply is sent only once the state behind it is committed, and the store
+ * has confirmed that this host still owns the shard.
  */
 export class RunWaiters {
   readonly #shard: Shard
+  /** By run id, oldest first. The waiters of one run expire together. */
   readonly #waiting = new Map<string, { readonly sinceMs: number; readonly waiters: Set<Waiter> }>()
 
   constructor(shard: Shard) {
@@ -64,9 +69,11 @@ export class RunWaiters {
     return false
   }
 
+  /** Answers a waiter if the run's state allows that, and returns whether it did. */
   #maybeRespond({ key, machine }: Activation, { request, respond, commitMs }: Waiter): boolean {
     const state = machine?.state as RunEntityState
     const { run } = state
+    // The next two checks answer a caller who waits for an earlier run with this id.
     if (this.#maybeSend(unexpectedRunOutcome(request, run), respond)) return true
     if (request.op !== 'answer' && this.#maybeSend(replacedOutcome(key.id, state, request.startedAt), respond))
       return true
@@ -81,12 +88,16 @@ export class RunWaiters {
       return this.#maybeSend(this.#refusalOf(run, request.name) ?? publishedOutcome(run, request, commitMs), respond)
     const outcome = updateOutcome(key.id, run, request.update)
     if (outcome !== 'answered') return this.#maybeSend(outcome, respond)
+    // The update has been answered, and the answer is in a row of its own.
     const row = journalKeys.answer({ run: key, startedAt: run.startedAt }, request.update)
     this.#shard.afterConfirmedCommit(() => this.#sendAnswer(key.id, row, respond))
     return true
   }
 
-  /** A run of an earlier version or deploy may have names that the workflow no longer declares. */
+  /**
+   * Rejects a name that the workflow does not declare as a published value. A run of another version, or one that has
+   * published the name, is exempt, because earlier code may have declared it.
+   */
   #refusalOf(run: FunctionRun, name: string): Outcome | null {
     const { type, runSchemas, workflowVersion } = workflowOf(this.#shard.definition)
     if (run.version !== workflowVersion || run.function.published.some((each) => each.name === name)) return null

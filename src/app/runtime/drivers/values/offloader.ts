@@ -13,8 +13,9 @@ import { pendingValue, type ValueStorage } from '../../storage/values/storage.js
 const RETRY_DELAY_MS = 1_000
 
 /**
- * Moves values from the runs of one shard to the bucket, one at a time per run. Further results wait meanwhile, so that
- * they cannot fill the run faster than it is emptied.
+ * Makes room in the state of runs that are getting full. To *offload* a value is to store it in the workflow's bucket
+ * of large values, and to keep only a reference in the run. This serves the runs of one shard, one value at a time per
+ * run. Further results wait meanwhile, so that they cannot fill the run faster than it is emptied.
  */
 export class Offloader {
   readonly #shard: Shard
@@ -45,9 +46,11 @@ export class Offloader {
     const shard = this.#shard
     const current = offloadOf(run, node)
     const bytes = encodeRunValue('a result', current.value)
+    // The decoded copy stays the same while the run goes on changing.
     const offload = { ...current, value: decode(bytes) }
     const pending = pendingValue(scopeOf(entityName(key), run), offload.value, bytes)
-    // A sweep would delete the value of a run or round that is not in the store yet.
+    // Wait until the run's current state is stored. The garbage collector deletes the values of runs that it cannot
+    // find.
     await new Promise<void>((resolve) => shard.commits.afterCommit(resolve))
     const failure = await this.#storage.store(pending).then(() => null, messageOf)
     if (failure !== null) {

@@ -1,4 +1,10 @@
-/** Loads a large input, builds the run's graph from it, and stores the large values in that graph. */
+/**
+ * Does the I/O that must precede the start of a run with a *large input*: one that is stored in a bucket, so that the
+ * call carries only a `LargeValue` reference. The command that starts the run is synchronous, and cannot load it.
+ *
+ * This loads the input, builds the run's *graph* (its steps and their arguments) from it, and stores the large values
+ * in that graph. Values are stored under a *scope*, a key prefix that tells which run needs them.
+ */
 
 import { Buffer } from 'node:buffer'
 import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js'
@@ -29,7 +35,7 @@ import type { Activation } from '../../owner/activation.js'
 import type { RunValues } from '../../storage/values/run-values.js'
 import { type PendingValue, pendingValue } from '../../storage/values/storage.js'
 
-/** The values that stay in the graph share this much. */
+/** The values that stay in the graph get equal shares of this size. A value that exceeds its share is stored apart. */
 const GRAPH_VALUES_BYTES_TARGET = 64 * 1024
 const REFERENCE_TAG = Buffer.from('$largeValue')
 
@@ -37,7 +43,8 @@ const REFERENCE_TAG = Buffer.from('$largeValue')
 export function isLargeStart(call: Call): boolean {
   if (!isStart(call)) return false
   const { args } = call
-  // The tag follows the headers of the argument list, of the reference, and of its only key.
+  // In MessagePack, such arguments begin with three one-byte headers (of the argument list, the reference and its only
+  // key), followed by the tag.
   if (REFERENCE_TAG.compare(args, Math.min(3, args.length), Math.min(3 + REFERENCE_TAG.length, args.length)) !== 0)
     return false
   return isLargeValue(inputOf(decodeArguments(args)))
@@ -48,7 +55,11 @@ function inputOf(args: readonly unknown[]): unknown {
   return runCommands.start.parse(args).input
 }
 
-/** @throws HoldfastError if the store has failed, and the call should be retried. */
+/**
+ * Returns the input and the graph for the start, or the error with which the start must fail.
+ *
+ * @throws HoldfastError if the store has failed, and the call should be retried.
+ */
 export async function prepareStart(values: RunValues, activation: Activation, call: Call): Promise<PreparedStart> {
   const args = decodeArguments(call.args)
   const reference = inputOf(args) as LargeValue
@@ -81,7 +92,10 @@ export async function prepareStart(values: RunValues, activation: Activation, ca
   }
 }
 
-/** A root accepts only an input that was uploaded for it. Any other value could be deleted while the run needs it. */
+/**
+ * Returns the scope of a run without a parent, which is the key of its input. Such a run accepts only a whole value
+ * that was uploaded for its own id, because any other value could be deleted while the run needs it.
+ */
 function inputScopeOf({ key: run }: Activation, { $largeValue: { key, item, isPaged } }: LargeValue): ValueKey {
   const scope = [run.shard[1], run.id, INPUT_SCOPE, key[3]!]
   if (item === undefined && isPaged === undefined && scope.every((element, at) => element === key[at])) return scope
@@ -99,9 +113,13 @@ class GraphValues {
     this.#scope = scope
   }
 
+  /**
+   * Returns the input as the run will hold it: the value itself for a child's small input, and otherwise a reference.
+   */
   addInput(reference: LargeValue, value: unknown, bytes: Uint8Array, isChild: boolean): unknown {
     if (isChild && bytes.length <= INLINE_INPUT_BYTES_MAX && !isLargeValue(value)) return value
-    // An item gets a copy, so that its child does not have to load the whole list again.
+    // The input is one item of a stored list. It gets its own copy, so that the child need not load the whole list
+    // again.
     if (reference.$largeValue.item !== undefined) return this.#referenceTo(value, bytes, COLLECTED_BYTES_MAX)
     this.#references.set(hashOfBytes(bytes), reference)
     return reference
@@ -117,7 +135,7 @@ class GraphValues {
       if (bytes.length <= inlineBytesMax && !isLargeValue(input.value)) return input
       return { value: this.#referenceTo(input.value, bytes, LARGE_VALUE_BYTES_MAX) }
     }
-    // The arguments of a command go into its message.
+    // The arguments of an entity's command stay, because they go into its message, and an entity cannot load a value.
     const replaced = nodes.map((node) =>
       node.type === 'command' ? node : { ...node, inputs: node.inputs.map(replace) },
     )

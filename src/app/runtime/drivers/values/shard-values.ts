@@ -21,7 +21,11 @@ import { isLargeStart, prepareStart } from './prepare-start.js'
 
 const CHUNK_BYTES = 1024 * 1024
 
-/** What the owner of a workflow's shard does about large values. */
+/**
+ * Handles *large values* for the runs of one owned shard. Such a value is stored in a bucket, and the run holds only a
+ * `LargeValue` reference. A run's commands are synchronous, so this class does the I/O before or after them: it loads
+ * large inputs, stores results that do not fit into their run, and serves large results to callers in chunks.
+ */
 export class ShardValues {
   readonly #shard: Shard
   readonly #values: RunValues
@@ -37,7 +41,10 @@ export class ShardValues {
     this.#offloader.onChange(activation, run)
   }
 
-  /** Holds a start until its large input is loaded, and the outcome of a child until the run has room for it. */
+  /**
+   * Returns true if the calls must wait, and then calls `resume` later. A start waits until its large input is loaded.
+   * The outcome of a child waits while values are moved out of the run to make room.
+   */
   maybeHold(activation: Activation, { calls, respond }: HeldCalls, resume: () => void): boolean {
     const run = runOf(activation)
     if (run !== undefined && !isFinished(run.status))
@@ -54,7 +61,10 @@ export class ShardValues {
     return true
   }
 
-  /** Stores a reported result for which the run has no room, and then serves the report with a reference instead. */
+  /**
+   * If the run has no room for a reported result, returns true, stores the result, and then serves the report again,
+   * with a reference in place of the result.
+   */
   maybeStoreResult(activation: Activation, report: JobReport, respond: Respond): boolean {
     const { jobId, outcome } = report
     const run = runOf(activation)
@@ -69,6 +79,7 @@ export class ShardValues {
         inlineBytesMax: 0,
       },
     )
+    // A reference would save no room.
     if (pending === undefined || result.bytes >= outcome.bytes) return false
     const args = encode({ ...report, outcome: { ...outcome, ...result } })
     this.#values.storage

@@ -1,3 +1,6 @@
+/**
+ * Garbage collection of *large values*: the inputs and results of runs that are stored in a bucket, outside the runs.
+ */
 import type { Bucket, BucketInfo } from '../../../../client/buckets/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
@@ -16,7 +19,7 @@ const PAUSE_MS_PER_VALUE = 20
  * Periodically deletes the large values that no run needs. A workflow is swept by the host to which its first shard is
  * assigned. A value that is not needed never becomes needed again, so two hosts that both sweep do no harm.
  *
- * `eraseValuesOf` is not enough, because a zombie may store a value after its run has been erased.
+ * `eraseValuesOf` is not enough, because a worker that was presumed lost may store a value after its run was erased.
  */
 export class ValueSweeper {
   readonly #ports: AppPorts
@@ -33,7 +36,9 @@ export class ValueSweeper {
     this.#dueAtMs = ports.clock.monotonicMs() + ports.limits.timerIndexPeriodMs
   }
 
-  /** A deployed app that has woken only to erase runs may be asleep again before the next period. */
+  /**
+   * Makes a pass due at once. A deployed app that has woken only to erase runs may be asleep before the next period.
+   */
   onRunsErased(): void {
     this.#dueAtMs = 0
   }
@@ -46,6 +51,7 @@ export class ValueSweeper {
     const { clock, limits, logger } = this.#ports
     this.#keptCount = 0
     this.#dueAtMs = clock.monotonicMs() + limits.timerIndexPeriodMs
+    // No second pass starts while this one is running.
     this.#pausedUntilMs = Number.POSITIVE_INFINITY
     for (const [workflow, { category }] of [...this.#router.directory.entityTypes]) {
       if (category !== 'workflow' || !this.#isAssigned(workflow)) continue
@@ -71,6 +77,7 @@ export class ValueSweeper {
     await bucket.sweep()
   }
 
+  /** Whether this host sweeps the workflow. Every other host is reached through a `HostLink`. */
   #isAssigned(workflow: string): boolean {
     const host = this.#router.hostOf(workflow, 0)
     return host !== null && !(host instanceof HostLink)
@@ -78,8 +85,8 @@ export class ValueSweeper {
 }
 
 /**
- * Deletes the values of a root run that has just been erased, without waiting for the sweeper. `lastVersion` is the store
- * version of its last commit. A later value may be the input of a new run that is about to start.
+ * Deletes the values of a run that has just been erased, without waiting for the sweeper. `lastVersion` is the store's
+ * version of its last commit. A newer value is kept, because it may be the input of a new run with the same id.
  */
 export async function eraseValuesOf(shard: Shard, id: string, lastVersion: number): Promise<void> {
   const { ports, router } = shard.host
@@ -98,7 +105,7 @@ export async function eraseValuesOf(shard: Shard, id: string, lastVersion: numbe
   })
 }
 
-/** An input may just have been uploaded again, for another start. */
+/** Keeps a value that was written again since it was examined, such as an input that was uploaded for another start. */
 async function deleteUnchanged(bucket: Bucket, { key, version }: Pick<BucketInfo, 'key' | 'version'>): Promise<void> {
   await bucket.delete(key, { ifVersion: version }).catch((error: unknown) => {
     if (!(error instanceof HoldfastError && error.code === 'CONDITION_FAILED')) throw error

@@ -1,11 +1,16 @@
 /**
- * In development and tests, notices a variable that changes while a step which uses it is open (decision 0125). If the
- * body has changed it, a replay lacks the change. If the function has, the body may have seen either value, because it
- * starts later and can be retried. A replay finds neither mistake if only other bodies read the variable.
+ * In development and tests, notices a variable that changes while an inline step which uses it is open (decision 0125).
+ * A step is *open* from the call of `ctx.step(name, body)` until the workflow function receives its outcome.
+ *
+ * Such a change is a mistake, whoever makes it. If the body does, a replay lacks the change, because a replay does not
+ * call bodies. If the function does, the body may see either value, because it starts later and can be retried.
+ *
+ * The check finds the *paths* in the body's source, such as `order.items`, and looks up their values in its closure. It
+ * flattens each value into a list of *parts*, and compares the lists from the start and from the end of the step.
  */
 import { type ClosureScope, scopesOf } from './closures.js'
 
-/** A loop is checked only in its first iterations, and a large value only in part. */
+/** To bound the cost, a body in a loop is checked only in its first iterations, and a large value only in part. */
 const CHECKS_PER_BODY_MAX = 3
 const PARTS_MAX = 1_000
 const STRING_OR_COMMENT = /'[^'\n]*'|"[^"\n]*"|(?<!:)\/\/.*|\/\*[\s\S]*?\*\//g
@@ -17,10 +22,14 @@ type Snapshot = Map<string, unknown[]>
 
 /** Watches the inline steps of one execution. It reads their source without parsing it, so a finding is only likely. */
 export class CapturedVariables {
+  /** The workflow function. */
   readonly #handler: object
   readonly #open = new Map<string, { readonly body: object; readonly before: Snapshot }>()
   readonly #checksBySource = new Map<string, number>()
-  /** The scopes around the workflow's function outlive a run, like a module's, so steps may change their variables. */
+  /**
+   * The signatures of the scopes around the workflow function. These outlive a run, like a module's scope, so steps may
+   * change their variables.
+   */
   #outerScopes: Set<string> | undefined
 
   constructor(handler: object) {
@@ -65,11 +74,15 @@ export class CapturedVariables {
   }
 }
 
+/** The inspector returns a new copy of a scope each time, so a scope is recognized by its name and its variables. */
 function signatureOf({ description, object }: ClosureScope): string {
   return `${description} ${Object.keys(object)}`
 }
 
-/** A path ends at a collection, so that `items.push` stands for `items`. No getter is called. */
+/**
+ * Follows a path by one property, without calling a getter. Anything but a plain object is returned as it is, so that
+ * the path `items.push` stands for the array `items`.
+ */
 function propertyOf(value: unknown, property: string): unknown {
   return isPlainObject(value) ? Object.getOwnPropertyDescriptor(value, property)?.value : value
 }

@@ -16,6 +16,7 @@ let inspectorSession: Session | undefined
 
 /** Returns the scopes between a function and its module, innermost first, or none if Node.js has no inspector. */
 export function scopesOf(closure: object): ClosureScope[] {
+  // `process.permission` exists under Node's permission model, which forbids the inspector.
   if (!process.features.inspector || 'permission' in process) return []
   const inspector = connectedSession()
   let scopes: ClosureScope[] = []
@@ -23,7 +24,8 @@ export function scopesOf(closure: object): ClosureScope[] {
     scopes = Array.from(list)
   }
   Reflect.set(globalThis, SLOT, { closure, receive })
-  // A session on the same thread calls back synchronously.
+  // Get a handle to the closure, then one to its hidden `[[Scopes]]` list, and pass that list to `receive`. A session
+  // on the same thread calls back synchronously, so `scopes` is set when this statement ends.
   inspector.post('Runtime.evaluate', { expression: `${SLOT}.closure`, objectGroup: SLOT }, (_, { result }) => {
     inspector.post('Runtime.getProperties', { objectId: String(result.objectId), ownProperties: true }, (_, reply) => {
       const objectId = reply.internalProperties?.find(({ name }) => name === '[[Scopes]]')?.value?.objectId

@@ -12,13 +12,18 @@ interface Condition {
   readonly context: AsyncResource
   readonly resolve: (holds: boolean) => void
   readonly reject: (error: unknown) => void
-  /** Null during the turn that has made the condition. */
+  /** The name of the condition's step. Null during the turn that has made the condition. */
   step: string | null
 }
 
 /**
- * The open calls of `ctx.condition`. One that does not hold by the end of its turn becomes a step, which gives it a
- * timer and lets the run cancel it.
+ * The open calls of `ctx.condition(predicate)` in one execution of a workflow function.
+ *
+ * The function runs in *turns*: it receives the outcome of one step, and runs until it has to wait. The predicates are
+ * checked whenever it comes to rest in a turn. A condition that does not hold by the end of its first turn becomes a
+ * step, which gives it a timer and lets the run cancel it.
+ *
+ * A condition in a *lost branch*, one that has lost its `ctx.race`, is no longer checked, and waits to be cancelled.
  */
 export class Conditions {
   readonly #target: StepTarget
@@ -28,7 +33,9 @@ export class Conditions {
     this.#target = target
   }
 
-  /** Like `OpenSteps.hasCleanup`, but it includes the conditions that are not steps yet. */
+  /**
+   * Whether the run must not end yet, because a condition is inside `ctx.nonCancellable`, or awaits its cancellation.
+   */
   get hasCleanup(): boolean {
     return [...this.#open].some(({ scope }) => scope.isNonCancellable || lostBranchOf(scope) !== undefined)
   }
@@ -41,7 +48,10 @@ export class Conditions {
     })
   }
 
-  /** Ends only the oldest condition that holds, because the code after it may make the others false again. */
+  /**
+   * Ends the oldest condition that holds, and returns whether there was one. It ends only one, because the code after
+   * that condition may make the others false again.
+   */
   maybeWakeOne(): boolean {
     for (const condition of this.#open) {
       if (lostBranchOf(condition.scope) !== undefined || !this.#maybeSettle(condition)) continue
@@ -60,6 +70,7 @@ export class Conditions {
     }
   }
 
+  /** Calls the predicate. Returns whether the condition has ended, because the predicate holds or has thrown. */
   #maybeSettle({ predicate, context, resolve, reject }: Condition): boolean {
     try {
       const holds = context.runInAsyncScope(predicate)
@@ -80,6 +91,7 @@ export class Conditions {
       [],
     )
     condition.step = name
+    // The step's promise resolves only at the timeout. If the predicate holds first, `maybeWakeOne` closes the step.
     void promise.then(() => condition.resolve(false), condition.reject).then(() => this.#open.delete(condition))
   }
 }

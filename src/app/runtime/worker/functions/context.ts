@@ -1,4 +1,11 @@
-/** The `ctx` of a workflow function. It validates each call, and describes the step in the terms of a graph. */
+/**
+ * Builds the `ctx` of a workflow function. Each method validates its arguments, and adds a step to the function's
+ * `Execution` (the `target`). A step is described by a `NodeSpec`, the same type that describes the steps of a graph.
+ *
+ * Misuse of `ctx` does not throw, because the function could catch the error and go on. Each method runs inside
+ * `target.guard`, which records the error as a *fault* that stops the execution, and returns undefined. The method then
+ * returns a stand-in, usually a promise that never settles. That is what each `??` after a guard is for.
+ */
 
 import { AsyncResource } from 'node:async_hooks'
 import {
@@ -38,13 +45,18 @@ import type { AskedStep, StepBody, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
 
 const NAME_LENGTH_MAX = 200
+/** An inline step (`ctx.step`) has the options of a task, except the four that are named here. */
 const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
+/** These are the options that `ctx.step` and `ctx.transaction` share. */
 const { heartbeatTimeout, ...SHARED_OPTION_TYPES } = STEP_OPTION_TYPES
 const INLINE_OPTION_TYPES = { ...STEP_OPTION_TYPES, subject: 'a string or undefined' } as const
 const TRANSACTION_OPTION_TYPES = { ...SHARED_OPTION_TYPES, reserveFor: 'a duration or undefined' } as const
 /** These are the default and the limit of `db.transaction`. */
 const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
-/** Without a type check, these parts of a step's context would be undefined, and `idempotencyKey` silently so. */
+/**
+ * Only the `ctx` of a step has these properties, so reading one here throws. In untyped code, they would otherwise be
+ * undefined, and a missing `idempotencyKey` would go unnoticed.
+ */
 const STEP_ONLY_PROPERTIES = Object.fromEntries(
   ['db', 'app', 'idempotencyKey', 'signal', 'write'].map((name) => [name, { get: () => refuseStepProperty(name) }]),
 )
@@ -57,10 +69,11 @@ const GRAPH_ONLY_PROPERTIES = Object.fromEntries(
   ]),
 )
 
+/** The property under which a context keeps its `ContextTarget`, for the shared getters. */
 const TARGET = Symbol.for('holdfast.contextTarget')
 /**
- * All contexts share these. V8 allocates accessors in its old generation, so a getter that captured its execution
- * would keep all of it alive until the next full garbage collection.
+ * All contexts share these getters. V8 allocates accessors in its old generation, so a getter that captured its
+ * execution would keep all of that alive until the next full garbage collection.
  */
 const GETTERS = {
   nowMs: getterOf((target) => target.nowMs),
@@ -88,7 +101,7 @@ export interface ContextTarget extends StepTarget {
   readonly handlers: Handlers
   readonly publications: Publications
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
-  /** Returns the position of a step in the current turn, or -1. */
+  /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
   indexInTurn(name: string): number
   patched(name: string): boolean
   shouldContinueAsNew(): boolean
@@ -112,6 +125,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
       step(`run(${task?.name ?? ''})`, () => builder.run(task, ...args)),
     call(entity: unknown, id: string, ...extra: unknown[]) {
       const commands = target.guard('call', () => builder.call(entity, id, ...extra))
+      // After a fault, every method of the result returns a step that never settles.
       if (commands === undefined) return new Proxy({}, { get: () => () => stepOf(target, undefined) })
       const methods = Object.entries(commands).map(([name, command]) => [
         name,
@@ -250,7 +264,10 @@ function forever(): Promise<never> {
   return new Promise(() => {})
 }
 
-/** Any substitute for the value could reach another system, if the caller is the body of a step. */
+/**
+ * Unlike the other methods, `random` and `uuid` throw after a fault. If the body of a step has called them, a stand-in
+ * value could reach another system.
+ */
 function refuseValue(method: string): never {
   throw invalid(`ctx.${method} works only between steps; call it before the step that needs the value`)
 }
@@ -269,6 +286,7 @@ function refuseStepProperty(name: string): never {
   throw invalid(`a workflow function has no ctx.${name}, but its steps do: write ctx.step(name, ({ ${name} }) => …)`)
 }
 
+/** Returns the promise of a step, with the method `compensate`. `asked` is undefined after a fault. */
 function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {
   const promise = asked?.promise ?? forever()
   const compensate = (define: Handler, options: CompensationOptions = {}) => {
@@ -279,6 +297,7 @@ function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<un
   return Object.assign(promise, { compensate })
 }
 
+/** Calls `define`, which declares the steps that undo `step` if the run fails or is cancelled. */
 function addCompensation(target: ContextTarget, step: AskedStep, define: Handler, options: CompensationOptions): void {
   expectArgument('the first argument', define, 'a function')
   const { type } = step.spec
@@ -304,6 +323,7 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
 function addInlineStep(target: ContextTarget, body: StepBody): AskedStep {
   const { id, limits, isTransaction } = body
   const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
+  // The body runs later, but in the async context of this call. It may use the clock, so it is not watched for that.
   const asyncContext = unwatched(() => new AsyncResource('holdfast'))
   return target.addStep(spec, [], { asyncContext, ...body })
 }
@@ -330,6 +350,7 @@ function bodyOf(name: string, rest: readonly unknown[]): StepBody {
   return Object.assign(taskDefinitionOf(name, taskOptions, body), { subject })
 }
 
+/** "#" is reserved, because the repetitions of a step are named `name#2`, `name#3` and so on. */
 function expectStepName(name: unknown): void {
   const isValid = typeof name === 'string' && name !== '' && name.length <= NAME_LENGTH_MAX && name.isWellFormed()
   if (isValid && !name.includes('#')) return

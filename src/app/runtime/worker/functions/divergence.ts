@@ -1,3 +1,8 @@
+/**
+ * Detects and describes a *divergence*: a replay in which a workflow function does something else than its journal
+ * says, usually because its code has changed. The journal is a list of *turns*. In each, the function has received the
+ * outcome of one step, and has then asked for new steps or ended.
+ */
 import type { JournalStep, JournalTurn } from '../../../model/workflow/api/types.js'
 import { differenceInDraws } from './turn-random.js'
 
@@ -35,7 +40,8 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
 /** Builds the message for a replay that went wrong in the given turn. */
 export function divergence({ outcome, steps }: JournalTurn, difference: string): string {
   const place = outcome ? `after ${outcome.step}` : 'at its start'
-  // A restart takes back the turn that asked for the named step, so one of this turn's own steps repeats the least.
+  // A restart from a step repeats the turn that asked for it, and all later turns. So naming a step of this turn
+  // repeats less than naming the step whose outcome began it.
   const from = outcome ? ` from ${steps[0]?.name ?? outcome.step}` : ''
   return `the function has diverged ${place}: ${difference}. ${ADVICE}, and restart the run${from}`
 }
@@ -73,6 +79,7 @@ function stepsNotIn(other: JournalTurn, turn: JournalTurn): JournalStep[] {
   return turn.steps.filter((step) => !known.has(identityOf(step)))
 }
 
+/** Two steps are the same if they have the same description, and the same hash of their arguments. */
 function identityOf(step: JournalStep): string {
   return `${describe(step)} ${step.hash}`
 }

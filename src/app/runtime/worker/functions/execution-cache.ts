@@ -4,14 +4,15 @@ import type { AppLimits } from '../../../model/entity/limits.js'
 const EXECUTION_BYTES = 8 * 1024
 
 /**
- * Keeps the suspended executions of a worker, so that a job replays only the turns that other workers have taken since.
- * It must hold only executions whose turns are all committed.
+ * An LRU cache of a worker's *suspended executions*: calls of workflow functions that wait for a step, and have no job.
+ * When the run's next job comes to this worker, it goes on with the cached execution, and replays only the part of the
+ * journal that other workers have added since. The cache must hold only executions whose progress is all committed.
  */
 export class ExecutionCache<T extends { readonly bytes: number }> {
   readonly #limits: AppLimits
   /** Least recently used first. */
   readonly #suspended = new Map<string, { readonly value: T; readonly bytes: number }>()
-  /** The replies to reports that may suspend an execution. */
+  /** For each key, the awaited reply to a report that may end the current job, and so `put` its execution here. */
   readonly #replies = new Map<string, Promise<unknown>>()
   #bytes = 0
 
@@ -19,7 +20,10 @@ export class ExecutionCache<T extends { readonly bytes: number }> {
     this.#limits = limits
   }
 
-  /** Makes `take` wait until `reply` has resolved, because the next job can overtake the reply to its predecessor. */
+  /**
+   * Makes `take(key)` wait until `reply` has resolved. The run's next job can arrive before the reply that ends the
+   * previous job, and would otherwise find nothing in the cache.
+   */
   expect(key: string, reply: Promise<unknown>): void {
     const done: Promise<unknown> = reply.then(() => this.#replies.get(key) === done && this.#replies.delete(key))
     this.#replies.set(key, done)

@@ -1,3 +1,14 @@
+/**
+ * Runs the code of a workflow function, and records what it asks for.
+ *
+ * - In a *turn*, the function receives the outcome of one step, and runs until it has to wait. A turn is either *live*
+ *   (taken for the first time) or *replayed* from the journal, which lists the committed turns.
+ * - A *round* is the part of a run between two calls of `ctx.continueAsNew`. It has its own journal and `Execution`.
+ * - A *wait* is a step that only waits, such as a timer or signal. An *action* does work, such as a task or child.
+ * - A *mark* is a name in a turn's `patches`. It records a live decision, so that a replay decides in the same way.
+ * - A run *unwinds* after it was cancelled or has failed: the function still takes turns, so that it can clean up.
+ * - A *cause* is the hash from which a step's idempotency key is derived.
+ */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
@@ -47,11 +58,14 @@ import { hashOf } from './value-hash.js'
 
 /** What a node takes in the run's state, apart from its name and spec. */
 const NODE_BYTES = 200
-/** The results of all inline steps that can run at once fit into a run if none is larger than this. */
+/**
+ * A larger result of an inline step that has a compensation is stored outside the run. With this limit, the results of
+ * all inline steps that can run at once fit into the run's state.
+ */
 const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
 const CONTINUE_MARK = '#continueAsNew'
-/** The mark of the first turn that was taken in the knowledge that the run is stopping. */
+/** The mark of the first turn that was taken while the run was known to be unwinding. */
 const UNWINDING_MARK = '#unwinding'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
@@ -120,6 +134,7 @@ export class Execution implements ContextTarget {
   readonly publications: Publications
   readonly #call: FunctionCall
   readonly #open = new OpenSteps()
+  /** Shared by all `StepPromise`s, which use it to notice that another step has won a `Promise.race`. */
   readonly #calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #patches = new Map<string, boolean>()
@@ -127,12 +142,14 @@ export class Execution implements ContextTarget {
   readonly #stepErrors = new Map<unknown, string>()
   readonly #watcher: NondeterminismWatcher | null
   readonly #variables: CapturedVariables | null
-  /** The first step of a round that reads an unstable key causes a warning, which the next live turn records. */
+  /**
+   * The first step of a round that reads an unstable key (see `#withKeyCheck`) causes a warning for the next live turn.
+   */
   #keyWarning: { readonly message: string; isRecorded: boolean } | null = null
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
-  /** Follows `isUnwinding`, but is the same in a replay. */
+  /** Becomes true with the first turn after `isUnwinding` was set. It is marked, and so is the same in a replay. */
   #hasBegunUnwinding = false
   #turn: TurnActions | null = null
   /** The journal's version of the current turn, or null if the turn is live. */
@@ -204,6 +221,7 @@ export class Execution implements ContextTarget {
     if (difference !== null) this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
   }
 
+  /** Runs the implementation of `ctx.<what>`. An error, or a call between turns, sets `fault` and returns undefined. */
   guard<T>(what: string, action: () => T): T | undefined {
     if (this.#turn === null)
       this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
@@ -216,6 +234,10 @@ export class Execution implements ContextTarget {
     }
   }
 
+  /**
+   * Adds a step to the current turn. A compensation (`partial.compensates` is set) is only declared here: the function
+   * never gets its outcome, so it does not become an open step.
+   */
   addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
@@ -286,11 +308,13 @@ export class Execution implements ContextTarget {
     return this.#actions.steps.findLastIndex((step) => step.name === name)
   }
 
+  /** Implements `ctx.patched`: true, unless the first call is in a replayed turn that older code has taken. */
   patched(name: string): boolean {
     if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
     return this.#patches.get(name) === true
   }
 
+  /** Becomes true once the round has used half of either limit, and then stays true. */
   shouldContinueAsNew(): boolean {
     const isLong = 2 * this.#stepCount >= ROUND_STEPS_MAX || 2 * this.bytes >= ROUND_BYTES_MAX
     if (!this.#patches.has(CONTINUE_MARK) && this.#mark(CONTINUE_MARK, isLong)) this.#patches.set(CONTINUE_MARK, true)
@@ -308,6 +332,11 @@ export class Execution implements ContextTarget {
     return this.#continuation
   }
 
+  /**
+   * Without a `subject`, an inline step's idempotency key derives from all that the function has received. That may
+   * differ when the run is repeated after a restore from a backup. Such a key is *unstable*, and reading it is
+   * reported.
+   */
   #withKeyCheck(body: StepBody): StepBody {
     if (body.subject !== undefined || !this.causes.mayHistoryDiffer) return body
     return { onUnstableKey: () => this.#onUnstableKey(body.id), ...body }
@@ -331,6 +360,9 @@ export class Execution implements ContextTarget {
     this.#record('warnings', warning.message)
   }
 
+  /**
+   * A step is identified by its arguments or its `subject`. An inline step without one has only the function's history.
+   */
   #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
     if (spec.type === 'step' && step.subject === undefined) return this.causes.fromHistory(step.name)
     const undone = spec.compensates === undefined ? undefined : this.#actions.steps[spec.compensates]?.cause
@@ -349,6 +381,7 @@ export class Execution implements ContextTarget {
     if (this.#watcher === null) resume()
     else this.#watcher.beginTurn(resume)
     return new Promise((resolve) => {
+      // Waking a condition lets more code run, so the turn ends only when the function is idle and no condition holds.
       const onIdle = () => {
         if (this.fault === null && this.#isLive && this.conditions.maybeWakeOne()) return afterMicrotasks(onIdle)
         this.#endTurn(turn)
@@ -373,7 +406,7 @@ export class Execution implements ContextTarget {
     this.#recorded = null
   }
 
-  /** A getter runs after every turn, so one that asked for a step would never let the function rest. */
+  /** Records the changes of published values. Their getters run after every turn, so none may ask for a step. */
   #publish(): void {
     const { steps } = this.#actions
     const stepCount = steps.length
@@ -388,6 +421,7 @@ export class Execution implements ContextTarget {
     return this.ending === null || this.ending.type === 'failed' || this.#hasBegunUnwinding || this.#hasCleanup
   }
 
+  /** Whether code is running that a return must not cut off: a handler, `ctx.nonCancellable` or a race's loser. */
   get #hasCleanup(): boolean {
     return (
       this.handlers.running > 0 || this.scopes.shieldedCalls > 0 || this.#open.hasCleanup || this.conditions.hasCleanup
@@ -407,7 +441,7 @@ export class Execution implements ContextTarget {
     lists[list] = items
   }
 
-  /** A wait ends at once. Work may still succeed, so its outcome comes from the run. */
+  /** Cancels the steps of a race's losers. A wait ends at once. An action may still succeed, so the run decides. */
   #cancel(names: readonly string[]): void {
     for (const step of names.flatMap((name) => this.#open.get(name) ?? [])) {
       const { name, spec, promise, isCancelled } = step
@@ -422,7 +456,10 @@ export class Execution implements ContextTarget {
     }
   }
 
-  /** The rejection comes in a later turn, so that a loop which catches it cannot block the event loop. */
+  /**
+   * *Refuses* a step, and returns true, if its branch has already lost a `ctx.race`: the step is cancelled in the turn
+   * that asks for it. The rejection comes in a later turn, so that a loop which catches it cannot block the event loop.
+   */
   #maybeRefuse(step: string, scope: Scope): boolean {
     const branch = lostBranchOf(scope)
     if (branch === undefined) return false
@@ -491,7 +528,10 @@ export class Execution implements ContextTarget {
     }
   }
 
-  /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
+  /**
+   * Only a deliberate error fails the run. Any other error is a fault, which leaves the run open until the code is
+   * fixed. Otherwise a bad deploy would fail every open run, and their compensations would undo their work.
+   */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
     const isDecided = this.ending !== null || this.#hasBegunUnwinding
@@ -528,6 +568,7 @@ export class Execution implements ContextTarget {
     return { type, ...this.outgoing.addEnding(type, what, copy) }
   }
 
+  /** Reports what the function leaves behind when it ends: waiting branches, unseen signals and unhandled failures. */
   #checkLastTurn({ steps, ending }: TurnActions): void {
     const branch = this.#open.abandonedBranch(new Set(steps.map(({ name }) => name)))
     if (branch?.isMistake && ending !== undefined) this.#misuse(branch.message)
@@ -579,6 +620,7 @@ export class Execution implements ContextTarget {
 function resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
   const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
   if (type === 'handler') return { value, update: outcome.update } satisfies Received
+  // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.
   const looksLikeTimeout = type === 'signal' && ms !== undefined && outcome.bytes > 0 && value === undefined
   return looksLikeTimeout ? true : value
 }

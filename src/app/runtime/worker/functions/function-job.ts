@@ -1,3 +1,11 @@
+/**
+ * The job with which a worker runs a workflow function.
+ *
+ * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The worker *reports* its
+ * turns to the host that owns the run, which commits them as the *entries* of the run's journal. *Inline steps* are
+ * those of `ctx.step`, whose bodies run on this same worker. A *fault* is an error that stops the function without
+ * failing its run: a misuse of `ctx`, a replay that differs from the journal, or an unexpected exception.
+ */
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/api/task.js'
@@ -57,17 +65,25 @@ export class FunctionJob implements WorkerJob {
   isStopped = false
   readonly #host: FunctionHost
   readonly #task: TaskDefinition
+  /** The job's arguments: the function's input, and the length of the journal when the job was sent. */
   readonly #start: FunctionStart
   readonly #steps: InlineSteps
   readonly #cacheKey: string
   #function!: JournaledExecution
+  /**
+   * What the run wants done, as of its last reply: outcomes that are `ready` to deliver, and inline `attempts` to run.
+   */
   #work: FunctionWork
+  /** The number of reports that this job has sent. */
   #sequence = 0
   #startedMs = 0
   /** The job starts no more steps, and ends once its running steps have. */
   #isLeaving = false
   #isCancelled = false
-  /** The run has refused a turn that the execution has taken. */
+  /**
+   * The run has not accepted a turn that the execution has taken, so the execution is ahead of the journal, and
+   * useless.
+   */
   #isStale = false
   #hasAbandonedSteps = false
   #hasLoggedFault = false
@@ -165,7 +181,7 @@ export class FunctionJob implements WorkerJob {
       await this.#function.catchUp(entries)
     } catch (error) {
       if (!isMissingRow(error)) throw error
-      // The job may have overtaken the commit of the last entries. The reply to a report waits for that commit.
+      // This job may have started before the last entries were committed. The reply to an empty report waits for that.
       await this.#sendReport({ entries, results: [], turns: [], state: 'busy' })
       if (!this.isStopped) await this.#function.catchUp(entries)
     }
@@ -191,8 +207,10 @@ export class FunctionJob implements WorkerJob {
     return new JournaledExecution(ports, call, journal, logFieldsOf(this.job))
   }
 
+  /** Stores the large values of a turn outside the run, before the turn is reported. */
   async #store(values: readonly PendingValue[]): Promise<void> {
-    // The job may have overtaken the commit that starts its run, and a sweep would delete the values of a missing run.
+    // This job may have started before its run was committed, and the garbage collector deletes the values of a run
+    // that it cannot find. The reply to an empty report waits for that commit.
     if (this.#sequence === 0)
       await this.#sendReport({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
     await Promise.all(values.map((value) => this.#host.values.store(value, () => !this.isStopped)))
@@ -214,12 +232,14 @@ export class FunctionJob implements WorkerJob {
     return elapsedMs > SLOT_SHARE_MS && this.#host.hasWaitingJobs(this.job.task)
   }
 
+  /** Whether there is nothing to do or report until a running inline step ends, or the run wakes this job. */
   #mustWait(): boolean {
     if (!this.#steps.isRunning || this.#steps.hasResults || this.#isWoken || this.#fault?.type === 'misuse')
       return false
     return this.#fault !== null || this.#isCancelled || this.#isStale || this.#work.ready.length === 0
   }
 
+  /** Takes the turns that are possible now, and reports them with the results of the inline steps that have ended. */
   async #cycle(): Promise<void> {
     const mayHaveSignals = this.#function.execution.isListening && (this.#isWoken || this.#work.ready.length > 0)
     this.#isWoken = false
@@ -228,7 +248,7 @@ export class FunctionJob implements WorkerJob {
     const turns = (await this.#failOnError(() => this.#takeTurns(results, { mayHaveSignals }))) ?? []
     // A job that is stopped during a turn gives up its reads, which is no fault of the function.
     if (this.isStopped) return this.#steps.resend(results.map((result) => result.report))
-    // A step that uses the function's `ctx` waits forever for the result.
+    // The misuse may be a step's body that has called the function's `ctx`. That call never settles, so do not wait.
     if (this.#fault?.type === 'misuse' && this.#steps.isRunning) {
       this.#hasAbandonedSteps = true
       this.#steps.abort('the function has failed')
@@ -252,12 +272,18 @@ export class FunctionJob implements WorkerJob {
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
     this.#function.execution.causes.round = this.#start.cause
     this.#function.execution.isUnwinding = this.#work.isUnwinding
-    // Only the run knows whether further signals have come before these results.
+    // Results of inline steps are delivered *early*, before the run has recorded them. But not if a signal may have
+    // come first, because only the run knows that order.
     const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])
+    // Undefined stands for the first turn, which starts the function and has no outcome.
     const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
     return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
   }
 
+  /**
+   * Returns what the report says of this job: 'busy' if it goes on, 'leaving' if it wants to end although work may
+   * remain, and 'idle' if it can end unless the run has new work.
+   */
   #stateAfter(turns: readonly TurnReport[]): FunctionReport['state'] {
     if (this.#steps.isRunning || this.#steps.hasResults) return 'busy'
     // The repair of a fault is worked out from the journal, so the turns before it are committed first.
@@ -280,10 +306,12 @@ export class FunctionJob implements WorkerJob {
     const { type, error, uncaughtStep } = this.#fault!
     const { random, checksReplay, metrics, clock } = this.#host.ports
     const { attempt, task, type: workflow, id } = this.job
+    // If the function has thrown a step's failure, find out whether retrying that step could get the run going again.
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
     const cause = type === 'threw' ? describeThrown(error) : (error as Error).message
-    // Another attempt may run on other code, which is no help against an uncaught failure, or in development.
+    // A retry is useful because it may run on fixed code. But an uncaught failure of a step would only be thrown again,
+    // and in development the error should show at once.
     const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
     if (uncaughtStep === undefined) {
       const message = `the function of ${workflow}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}`

@@ -13,7 +13,7 @@ import type { StepTarget } from './step-target.js'
 
 const ANSWER_BYTES_MAX = 64 * 1024
 
-/** What the step of a handler resolves to. */
+/** What the step of a handler resolves to. `update` is the id of the update, or undefined for a signal. */
 export interface Received {
   readonly value: unknown
   readonly update: string | undefined
@@ -34,12 +34,20 @@ interface Registration {
   step: string
 }
 
-/** The handlers of signals and updates. Each is a wait that is renewed by the turn that ends it (decision 0122). */
+/**
+ * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution of a workflow function (decision 0122). An *update* is
+ * a signal whose sender gets the handler's answer.
+ *
+ * A handler is built from ordinary steps. It has one open step that waits for the next signal. When that step receives
+ * one, the next such step is added at once, and then the handler is called. So a replay calls handlers in the same
+ * order. Calls of `guard` turn an error, or a use of `ctx` at the wrong time, into a fault that stops the execution.
+ */
 export class Handlers {
   /** The number of calls that have not ended. */
   running = 0
   readonly #target: HandlersDeps
   readonly #schemas: RunSchemas | undefined
+  /** The current handler for each signal or update, by `addressOfWait`. */
   readonly #byAddress = new Map<string, Registration>()
 
   constructor(target: HandlersDeps, schemas: RunSchemas | undefined) {
@@ -57,7 +65,10 @@ export class Handlers {
     return () => this.#target.guard(labelOf(registration), () => this.#stopWaiting(registration))
   }
 
-  /** The callback has the async context of `set`, and so its scope. A wait that is cancelled is not renewed. */
+  /**
+   * Adds a step that waits for the next signal. If it is cancelled, no further one follows. The handler runs in the
+   * async context of `set`, and so in the same `ctx.race` branch or `ctx.nonCancellable` as the code that has set it.
+   */
   #wait(registration: Registration): void {
     const { name, promise } = this.#target.addStep(registration.spec, [])
     registration.step = name
@@ -80,7 +91,7 @@ export class Handlers {
     let outcome: Uint8Array | undefined
     try {
       const returned = handler(value)
-      // A handler that does not await has finished before any code that it has woken continues.
+      // Await only a promise, so that a synchronous handler counts as finished before any code that it has woken runs.
       const reply = returned instanceof Promise ? await returned : returned
       if (update !== undefined) outcome = this.#encodeReply(spec.target, reply)
     } catch (error) {
@@ -117,7 +128,7 @@ export class Handlers {
   }
 }
 
-/** `Promise.any` wraps the rejections of its steps. */
+/** Whether an error is a `CancelledError`, or an `AggregateError` of `Promise.any` that contains one. */
 export function isCancellation(error: unknown): boolean {
   return error instanceof CancelledError || (error instanceof AggregateError && error.errors.some(isCancellation))
 }

@@ -1,3 +1,8 @@
+/**
+ * *Inline steps* are those of `ctx.step` and `ctx.transaction`. Their bodies are closures of a workflow function, so
+ * they run on the worker that has the function's job. The run lists the attempts that it wants in each reply to that
+ * job.
+ */
 import { encode } from '../../../model/entity/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import { decodeResult, type EncodedResult } from '../../../model/workflow/effects/results.js'
@@ -17,8 +22,9 @@ const NO_ARGUMENTS = encode([]).slice()
 export interface InlineResult {
   /** An encoded `JobReport`. */
   readonly report: Uint8Array
-  /** Set if the attempt has succeeded. */
+  /** Set if the attempt has succeeded. It is *early*: the function may get it before the run has recorded it. */
   readonly success: (ReadyOutcome & { readonly isEarly: true }) | null
+  /** Identifies the attempt within its run, by the numbers of its step and its job. */
   readonly key: string
 }
 
@@ -31,8 +37,9 @@ export interface InlineStepsHost extends ExecutionHost {
 }
 
 /**
- * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, like that of a task. Its
- * outcome goes into the function's next report, whereas its notices and late results are sent like those of a task.
+ * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, like that of a task, and
+ * this class stands in for its worker. The attempt's outcome goes into the function's next report. Its *notices* (such
+ * as progress), and a *late* result that comes after it was given up, are sent by themselves, like those of a task.
  */
 export class InlineSteps implements ExecutionHost {
   readonly ports: ExecutionHost['ports']
@@ -109,6 +116,7 @@ export class InlineSteps implements ExecutionHost {
     }
   }
 
+  /** Removes and returns the oldest results, as many as fit into one report. */
   takeResults(): InlineResult[] {
     let bytes = 0
     const firstExcess = this.#results.findIndex(({ report }, index) => {
@@ -161,7 +169,7 @@ export class InlineSteps implements ExecutionHost {
   }
 }
 
-/** A reference is decoded at once, because the function's job must load what it refers to. */
+/** A result stays encoded, unless it is a reference to a large value, which the function's job must see and load. */
 function contentOf({ encoded, isReference }: EncodedResult): Pick<ReadyOutcome, 'value' | 'encoded'> {
   return isReference ? { value: decodeResult(encoded) } : { encoded }
 }

@@ -1,3 +1,8 @@
+/**
+ * Connects the execution of a workflow function to its *journal*, the stored list of its turns. In a *turn*, the
+ * function receives the outcome of one step, and runs until it has to wait. A journal can also have *withdrawals*:
+ * entries that take earlier turns back, for a restart or a retry. A *fault* is an error that stops the execution.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
@@ -22,19 +27,26 @@ import { repairOf, replayTurns, verifyEnding } from './replay.js'
 const TURNS_BYTES_TARGET = 64 * 1024
 /** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
 const TURN_BYTES = 256
-/** A large value counts this much less toward the limit of a round, because a replay reads only one at a time. */
+/**
+ * A journal may hold only so many bytes of results. A large value, which is stored apart, counts with its size divided
+ * by this, because a replay reads only one at a time.
+ */
 const LARGE_VALUE_DISCOUNT = 16
 /**
- * A function rarely keeps all the large values that it has received, and one that the cache rejects must load them again
- * after every wait. They therefore count for at most this share of the cache.
+ * The large values of one execution count for at most this share of the `ExecutionCache`. A function rarely keeps them
+ * all, and an execution that seemed too large for the cache would have to load them again after every wait.
  */
 const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
-/** An outcome that the function can receive now. Undefined stands for the start of the function. */
+/**
+ * An outcome that the function can receive now. Undefined stands for the start of the function. An *early* outcome is
+ * the result of an inline step, which the run has not recorded yet.
+ */
 type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
 
 /** What a function's current job lends to its `JournaledExecution`. */
 export interface JobLink {
+  /** The job that is blamed if the function blocks the event loop, and the watchdog kills the host. */
   readonly watchdogJob: NonNullable<HandlerScope['job']>
   isWanted(): boolean
   onFault(): void
@@ -102,6 +114,7 @@ export class JournaledExecution {
     this.#isInputLoaded = true
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
+    // This execution may have taken a turn that is now withdrawn, so a new one replays the journal from its start.
     if (this.entries > 0 && missed.some(isWithdrawal)) {
       missed = await this.#read(0, entries)
       this.#execution = this.#newExecution()
@@ -128,6 +141,7 @@ export class JournaledExecution {
       if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
       const isSignal = delivery !== undefined && execution.waitsForSignal(delivery.step)
       if (isSignal && hasChangedInbox) break
+      // A *spilled* value is in a row of the journal instead of the run's state, so it has to be read.
       const outcome =
         delivery?.isSpilled && delivery.encoded === undefined
           ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
@@ -136,6 +150,7 @@ export class JournaledExecution {
       const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
       if (actions === undefined || execution.fault !== null) break
       const at = execution.nowMs
+      // In development, the function's ending counts only if a replay of all its turns ends in the same way.
       if (this.#ports.checksReplay) {
         taken.push({ ...journalTurnOf(at, actions), ...(outcome && { outcome }) })
         if (actions.ending !== undefined && !(await this.#verify(taken))) break
@@ -147,7 +162,7 @@ export class JournaledExecution {
         ...(delivery && { node: delivery.node }),
         ...(delivery?.isEarly && { isEarly: true }),
       })
-      // An ending removes the handlers, whose signals may be among the outcomes at hand.
+      // An ending removes the signal handlers, so the remaining deliveries, which may be for them, are out of date.
       if (actions.ending !== undefined) break
       hasChangedInbox ||= isSignal || actions.closes !== undefined || actions.steps.some(takesSignals)
       bytes += sizeOfTurn(actions, delivery)
@@ -156,13 +171,18 @@ export class JournaledExecution {
     return reports
   }
 
-  /** See `repairOf`. All turns must be committed. */
+  /**
+   * Finds out how the failure of a step, which the function has thrown, can be taken back so that the step can be
+   * retried. Returns null if it cannot. All turns must be committed.
+   */
   async findRepair(step: string): ReturnType<typeof repairOf> {
     const entries = await this.#read(0, this.entries)
     return (await this.#runUserCode(() => repairOf(this.#call, { entries, step }, this.#pause))) ?? null
   }
 
-  /** Replays the committed turns and the given ones, of which the last ends the function. */
+  /**
+   * Replays the committed turns and the given ones, of which the last ends the function. Returns whether that agrees.
+   */
   async #verify(uncommitted: readonly JournalTurn[]): Promise<boolean> {
     const execution = this.#execution
     const committed = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
@@ -184,7 +204,10 @@ export class JournaledExecution {
     return value
   }
 
-  /** A result of this round that the function passes on unchanged has the same key, and is stored already. */
+  /**
+   * Stores the large values that the turn passes on. Keys derive from content, so a value with the key of one that this
+   * execution has loaded is stored already.
+   */
   #storePending(): Promise<void> {
     const values = this.#execution.outgoing.pending.splice(0)
     return this.#requireLink().store(

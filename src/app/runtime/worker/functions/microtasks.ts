@@ -1,10 +1,11 @@
 /**
- * Detects the end of a turn: the moment when no microtask and no callback of `process.nextTick` is left, before any
- * timer or I/O callback can run. Streams alternate between both queues, so any fixed number of passes would be too few
- * for some function, and `setImmediate` would let I/O into a turn.
+ * Detects that a workflow function has come to rest, which ends its *turn*. That is the moment when no microtask and no
+ * *tick* (a callback of `process.nextTick`) is left, before any timer or I/O callback can run. Streams alternate
+ * between both queues, so no fixed number of passes is enough for every function, and `setImmediate` would let I/O into
+ * a turn.
  *
- * Node.js does not expose the tick queue. But every tick takes the next async id, so nobody has added one as long as
- * the ids that we take are consecutive.
+ * Node.js does not expose the tick queue. But every tick takes the next async id, and so does a new `AsyncResource`. So
+ * if two ids that we take are consecutive, nobody has added a tick in between.
  */
 import { AsyncResource } from 'node:async_hooks'
 import { processWide } from '../../../../common/base/process-wide.js'
@@ -27,13 +28,18 @@ export function microtasksDrained(): Promise<void> {
   return new Promise(afterMicrotasks)
 }
 
-/** Runs in a tick. All ticks run before the next microtask, and all microtasks before the next tick. */
+/**
+ * Goes once through the microtask queue and once through the tick queue, and repeats that until nobody else has added a
+ * tick meanwhile. It runs in a tick. Node.js empties one queue completely before it turns to the other, so no microtask
+ * is left when our next tick runs.
+ */
 function passThroughQueues(): void {
   let lastId = 0
   const isIdle = () => newResource().asyncId() === lastId + 1
   void Promise.resolve().then(() => {
     const wasIdle = isIdle()
     process.nextTick(() => (wasIdle && isIdle() ? releaseWaiters() : passThroughQueues()))
+    // The id is taken after our own `nextTick`, which uses one up too.
     lastId = newResource().asyncId()
   })
   lastId = newResource().asyncId()

@@ -1,12 +1,16 @@
 /**
- * In development and tests, notices a workflow that reads the clock, sets a timer or draws random values outside its
- * steps (decision 0125). A replay cannot find that mistake if only the body of a step uses the value.
+ * In development and tests, notices a workflow function that reads the clock, sets a timer or draws random values
+ * outside its steps (decision 0125). A replay cannot find that mistake if only the body of a step uses the value.
+ *
+ * The global functions are wrapped in proxies. A call is reported if it comes from the async context of a watched
+ * function during a *turn*, which lasts from the delivery of a step's outcome until the function has to wait again.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { processWide } from '../../../../common/base/process-wide.js'
 
+/** The replacements that the messages recommend. */
 const TIME = 'ctx.nowMs'
 const NUMBER = 'ctx.random()'
 const ID = 'ctx.uuid()'
@@ -27,7 +31,7 @@ const TIMERS: readonly (readonly [holder: object, name: string, call: string])[]
   [globalThis, 'setInterval', 'setInterval()'],
   [AbortSignal, 'timeout', 'AbortSignal.timeout()'],
 ]
-/** A call below one of these frames only stamps a line of a log. */
+/** A call with such a frame on its stack comes from the console, which only puts a time on a line of the log. */
 const CONSOLE_FRAME = /\bconsole\.[\w<]|node:internal\/console/
 const NATIVE_FRAME = /[( ]node:|\(<anonymous>\)/
 

@@ -20,11 +20,19 @@ export interface OpenStep {
   isCancelled: boolean
 }
 
-/** The steps whose outcomes a function has not received. It notices when the function is about to lose an outcome. */
+/**
+ * The steps that a workflow function has asked for, and whose outcomes it has not received.
+ *
+ * It also notices when the function is about to lose an outcome. For example, after `Promise.race([waitForSignal('a'),
+ * sleep(…)])` has timed out, the wait is still open, and would swallow the next signal. Each `StepPromise` tells how
+ * the function has used it: it is *handled* if anything has awaited it or called `then`, and *ignored* if it was only
+ * passed to races that it has lost.
+ */
 export class OpenSteps {
   readonly #byName = new Map<string, OpenStep>()
-  /** By address: the open wait or handler, and the last wait that has received a signal. */
+  /** The open wait or handler for each *address*, which identifies the signals that a step takes. */
   readonly #listeners = new Map<string, OpenStep>()
+  /** For each address, the last step that has received a signal. */
   readonly #lastReceivers = new Map<string, OpenStep>()
   /** The waits that nothing had awaited when they received their signals. */
   readonly #unawaited: OpenStep[] = []
@@ -39,7 +47,7 @@ export class OpenSteps {
     return this.#byName.size
   }
 
-  /** Whether code is still running that a return must not cut off. */
+  /** Whether a return must not end the run yet, because a step is non-cancellable, or its cancellation is under way. */
   get hasCleanup(): boolean {
     for (const { spec, isCancelled } of this.#byName.values())
       if (spec.type !== 'handler' && (isCancelled || spec.isNonCancellable)) return true
@@ -83,11 +91,16 @@ export class OpenSteps {
   }
 
   /**
-   * A branch that waits for a step never continues once the function has returned. If it has asked for work in this very
-   * turn and awaits it, the function has forgotten the branch. An older step may belong to the loser of a race, and a
-   * timer or a callback to a timeout, so those are not certain to be mistakes.
+   * Called when the function has returned. Describes a *branch* (a concurrent async call) that still waits for a step,
+   * and so will never continue. `newSteps` are those that the function has asked for since it received its last
+   * outcome.
+   *
+   * It is certainly a mistake if the branch awaits a new *action* (a step that does work), as after
+   * `items.forEach(async …)`. Other cases may be intended: an older step may belong to the loser of a race, and a timer
+   * or a `then` callback may implement a timeout.
    */
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
+    // An older timer counts only if it is awaited directly. For other steps, a `then` callback counts too.
     const waiting = [...this.#byName.values()]
       .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
       .filter(({ name, spec, promise }) =>
@@ -107,7 +120,10 @@ export class OpenSteps {
     }
   }
 
-  /** A second wait must not join the first, or a signal that comes between two races would vanish. */
+  /**
+   * Registers the only listener for an address. A second wait is refused instead of sharing the first. In a loop of
+   * races, a signal that came between two of them would otherwise go to the old wait, and never be seen.
+   */
   #listen(step: OpenStep): void {
     const address = addressOfWait(step.spec)
     const earlier = this.#listeners.get(address)

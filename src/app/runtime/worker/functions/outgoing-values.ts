@@ -12,13 +12,18 @@ import type { PendingValue } from '../../storage/values/storage.js'
 /** The arguments of all steps in a run's state share this much. Further ones are stored apart. */
 const HELD_BYTES_TARGET = 128 * 1024
 
-/** Replaces the large values that a workflow function passes to its steps, or ends with, with references. */
+/**
+ * Keeps a run's state small, by replacing the large values that its workflow function passes to steps, or ends with,
+ * with references. The values themselves are stored apart, under a *scope*: a key prefix that names the run and its
+ * *round* (the part of the run between two calls of `ctx.continueAsNew`).
+ */
 export class OutgoingValues {
-  /** The values that must be stored before the current turn is reported. */
+  /** The values that must be stored before the current *turn* (the function's reaction to one outcome) is reported. */
   pending: PendingValue[] = []
   readonly #scope: ValueKey
-  /** The size of the arguments that leave the run's state with each open step. */
+  /** For each open step, the size of its arguments. They leave the run's state when the step ends. */
   readonly #bytesByStep = new Map<string, number>()
+  /** The size of all arguments that are in the run's state. */
   #heldBytes = 0
 
   constructor(scope: ValueKey) {
@@ -29,7 +34,10 @@ export class OutgoingValues {
     this.pending = []
   }
 
-  /** `compensated` names the step that this one undoes. Both then stay in the state until the round ends. */
+  /**
+   * Returns the arguments as the run will hold them. If this step is a compensation, `compensated` names the step that
+   * it undoes. Both steps then stay in the state until the round ends, so their bytes are never given back.
+   */
   addArguments(step: string, values: readonly unknown[], compensated: string | undefined): unknown[] {
     const bytesBefore = this.#heldBytes
     const held = values.map((value) => {
@@ -48,19 +56,24 @@ export class OutgoingValues {
     this.#bytesByStep.delete(step)
   }
 
-  /** The input of the next round belongs to that round, because the values of this one will be deleted. */
+  /**
+   * Handles the result, or the input of the next round. That input is stored in the next round's scope, because the
+   * values of this round will be deleted. The scope is empty in a mere replay, which stores nothing.
+   */
   addEnding(type: 'returned' | 'continued', what: string, value: unknown): SizedValue {
     const scope = type === 'continued' && this.#scope.length > 0 ? scopeOfNextRound(this.#scope) : this.#scope
     return this.#add(what, value, scope, INLINE_INPUT_BYTES_MAX)
   }
 
-  /** The limit is that of a map's results, which a function must be able to pass on. */
+  /**
+   * A value may be as large as the collected results of `ctx.map`, because a function must be able to pass those on.
+   */
   #add(what: string, value: unknown, scope: ValueKey, inlineBytesMax: number): SizedValue {
     const { pending, ...sized } = toRunValue(what, value, () => scope, {
       inlineBytesMax,
       bytesMax: COLLECTED_BYTES_MAX,
     })
-    // A value that goes to many steps is held once.
+    // A value that goes to many steps is stored once. A key ends with the round and the hash of the content.
     const hash = pending?.reference.$largeValue.key.at(-1)
     const isSame = ({ reference: { $largeValue } }: PendingValue) =>
       $largeValue.key.at(-1) === hash && $largeValue.key.at(-2) === scope.at(-1)

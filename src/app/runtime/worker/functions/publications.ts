@@ -6,7 +6,11 @@ import type { PublishedValue } from '../../../model/workflow/reducers/turn-actio
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
 
-/** The values of `ctx.publish`. A replay does not compare them, so a deploy can change what a function publishes. */
+/**
+ * The values that a workflow function offers to `run.query` and `run.watch` with `ctx.publish`. Each has a getter,
+ * which is called after every *turn* (the function's reaction to one outcome), and only changes are sent to the run. A
+ * replay does not compare the values, so a deploy can change what a function publishes.
+ */
 export class Publications {
   readonly #schemas: RunSchemas | undefined
   readonly #getters = new Map<string, () => unknown>()
@@ -25,7 +29,10 @@ export class Publications {
     }
   }
 
-  /** Must be called for a replayed turn, in which another execution may have published anything. */
+  /**
+   * Must be called instead of `takeChanges` after a replayed turn. The execution that first took that turn may have
+   * published anything, so all values count as changed from now on.
+   */
   replay(): void {
     this.#reported.clear()
     for (const getter of this.#getters.values()) {

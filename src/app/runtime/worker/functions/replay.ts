@@ -1,4 +1,9 @@
-/** Replays the journal of a workflow function. A replay has no effects, because it never calls the body of a step. */
+/**
+ * Replays the *journal* of a workflow function, which is the stored list of its turns. In a *turn*, the function
+ * receives the outcome of one step, and runs until it has to wait. A replay has no effects, because it never calls the
+ * body of a step. It ends with a *fault* if the code throws, misuses `ctx`, or asks for other steps than the journal
+ * has.
+ */
 
 import { isEqualValue } from '../../../model/entity/equality.js'
 import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
@@ -10,7 +15,10 @@ import { Execution, type Fault, type FunctionCall, faultError } from './executio
 
 /** A long replay lets the event loop run after this many turns. Otherwise its host would miss pings. */
 const TURNS_PER_SLICE = 200
-/** `verifyEnding` repeats a short journal, so that even a coin toss is unlikely to go unnoticed. */
+/**
+ * `verifyEnding` replays a short journal several times, so that a result which depends on a coin toss is unlikely to
+ * pass. It stops after this many replays, or about this many turns in total.
+ */
 const VERIFICATION_MAX = { replays: 16, turns: 256 }
 
 /** Lets the event loop run. */
@@ -45,7 +53,7 @@ export async function replayJournal(
   return execution.fault
 }
 
-/** Replays a whole round, and returns a fault unless the function ends in the same way. */
+/** Replays all turns up to the function's end, and returns a fault unless it ends with the same value. */
 export async function verifyEnding(
   call: FunctionCall,
   { turns, ending }: { turns: readonly JournalTurn[]; ending: Ending },
@@ -77,7 +85,9 @@ export async function repairOf(
   pause: Pause,
 ): Promise<{ step: string; withdraws?: number } | null> {
   const turns = validTurns(entries)
+  // `delivery` is the turn that delivered the failure, and `withdraws` is its index in the journal.
   const [withdraws, delivery] = turns.find(([, turn]) => turn.outcome?.step === step) ?? []
+  // If that turn was never committed, there is nothing to withdraw.
   if (withdraws === undefined || delivery === undefined) return { step }
   if (delivery.steps.length > 0 || delivery.cancels || delivery.closes || delivery.rejects) return null
   const others = turns.filter(([index]) => index !== withdraws).map(([, turn]) => turn)

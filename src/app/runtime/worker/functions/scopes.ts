@@ -1,6 +1,9 @@
 /**
- * Cancellation scopes (decision 0120). Each branch of `ctx.race` has one, and so has each `ctx.nonCancellable`. A scope
- * follows the async context, so it includes the steps of helpers, whichever `ctx` they use.
+ * The cancellation scopes of a workflow function (decision 0120). A scope decides what can cancel the steps that are
+ * asked for inside it. Each *branch* (argument) of `ctx.race` has one, whose steps are cancelled when another branch
+ * wins. Each `ctx.nonCancellable` has one too, which *shields* its steps from all cancellation from outside.
+ *
+ * A scope follows the async context, so it includes the steps of helper functions, whichever `ctx` they use.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 
@@ -39,6 +42,7 @@ export class Scopes {
 
   get current(): Scope {
     const stored = scopeStorage.getStore()
+    // The async context may have been inherited from another execution, whose scope does not apply here.
     return stored?.owner === this ? stored.scope : ROOT
   }
 
@@ -48,7 +52,10 @@ export class Scopes {
     return outcome.finally(() => this.shieldedCalls--)
   }
 
-  /** The losers are cancelled before the caller continues, so that it can wait for their signals again. */
+  /**
+   * Settles like the first branch to end. The steps of the losers are cancelled before the caller continues, so that it
+   * can at once wait for a signal that a loser was waiting for.
+   */
   async race(bodies: readonly (() => unknown)[]): Promise<unknown> {
     const outer = this.current
     const entrants = bodies.map((body) => {

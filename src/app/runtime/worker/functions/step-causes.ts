@@ -6,23 +6,30 @@ import { type Reaction, shareOneJoin } from './step-promise.js'
 export type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
 
 /**
- * Derives the causes of the steps of one execution (decision 0147).
+ * Derives the causes of the steps of one execution of a workflow function (decision 0147). A *cause* is a hash that
+ * identifies a step by what it is for, and the step's idempotency key derives from it. If a run is repeated after a
+ * restore from a backup, the same work must get the same cause, and different work a different one.
  *
- * Arguments say what a step is for. The body of an inline step can use any variable instead, so it is known to do the same
- * work only if the function has the same *history*: the same input, and the same outcomes in the same order.
+ * For most steps, the name and the arguments say what they are for. An inline step (`ctx.step`) has no arguments, and
+ * its body can use any variable. So it is known to do the same work only if the function has the same *history*: the
+ * same input, and the same outcomes in the same order. The order does not count within a *join*: consecutive outcomes
+ * that go straight into one `Promise.all`, which hides their order from the function.
  */
 export class StepCauses {
-  /** See `roundCauseOf`. Only live turns depend on it, because the run has stored the causes of the others. */
+  /**
+   * The cause of the current round (the part of the run since the last `ctx.continueAsNew`), which is part of every
+   * step's cause. It need not be set for a replay, because the run has stored the causes of replayed steps.
+   */
   round = ''
   /** Whether the function has received anything but the run's own input, and so may see something else after a restore. */
   mayHistoryDiffer = false
   readonly #uses = new Map<string, number>()
   #history = ''
-  /** The hashes of the latest outcomes, if all went straight into one `Promise.all`, which hides their order. */
+  /** The outcomes of the current join, which are not part of `#history` yet. */
   #unordered: string[] = []
   #lastReaction: Reaction | undefined
 
-  /** Returns the cause of a step with this description. Equal steps are interchangeable, so their order does not matter. */
+  /** Returns the cause of a step with this description. Equal steps are numbered, so that each gets its own cause. */
   fromDescription(...parts: readonly (string | undefined)[]): string {
     const description = JSON.stringify(parts)
     const use = this.#uses.get(description) ?? 0
@@ -30,7 +37,7 @@ export class StepCauses {
     return digest(this.round, description, use)
   }
 
-  /** `name` must be unique within the turn. */
+  /** Returns a cause that depends on the history. `name` must be unique among the calls between two outcomes. */
   fromHistory(name: string): string {
     this.#endJoin()
     return digest(this.round, this.#history, name)
@@ -40,7 +47,10 @@ export class StepCauses {
     this.#history = hashOfValue(input)
   }
 
-  /** `reaction` is the step's `soleReaction`. */
+  /**
+   * `reaction` holds the callbacks of the only `then` on the step's promise. It is undefined if there is no such only
+   * use.
+   */
   onOutcome(outcome: DeliveredOutcome, reaction: Reaction | undefined): void {
     this.mayHistoryDiffer = true
     const ownReaction = outcome.error === undefined && outcome.cancelled === undefined ? reaction : undefined
@@ -60,6 +70,7 @@ export class StepCauses {
 function contentOf({ value, encoded, bytes, error, cancelled }: DeliveredOutcome): string {
   if (cancelled !== undefined) return `cancelled by ${cancelled.reason}`
   if (error !== undefined) return `failed with ${hashOfValue([error.name, error.code, error.message, error.fields])}`
+  // An encoded result is wrapped in an array. Without the array's one-byte header, it hashes like the value itself.
   if (encoded !== undefined) return hashOfBytes(encoded.subarray(1))
   return bytes === 0 ? 'timed out' : hashOfValue(value)
 }

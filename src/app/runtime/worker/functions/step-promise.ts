@@ -1,13 +1,18 @@
 type Callback<T> = ((argument: never) => T | PromiseLike<T>) | null | undefined
+/** The two callbacks of one call of `then`. */
 export type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknown>>>
 
 /**
- * The promise of a step. It settles like a native one, and notes who waits for it, so that an execution can tell when
- * its function is about to lose an outcome. It relies on three things that the language specifies:
+ * The promise of a workflow function's step. It settles like a native one, and notes who waits for it. So the runtime
+ * can tell when the function is about to lose an outcome, such as a signal that goes to the loser of a `Promise.race`.
+ *
+ * It relies on three things that the language specifies:
  *
  * - `await` reads a promise's `constructor`, and does not call `then` if that is `Promise`.
- * - `Promise.race`, `any` and `all` read the `constructor` of each promise once, and call its `then` once.
- * - They pass the same callback to all their promises for an outcome that decides them, and a different one otherwise.
+ * - The *combinators* `Promise.race`, `any` and `all` read each promise's `constructor` once, and call `then` once. So
+ *   more reads than calls of `then` mean that there was an `await`.
+ * - A combinator passes the same callback to all its promises for an outcome that *decides* it, such as any result in
+ *   `race`, or a rejection in `all`. So if another step has called one of our callbacks, that combinator is decided.
  *
  * It sees only direct uses, and not those of a derived promise, such as that of an async function.
  */
@@ -28,10 +33,11 @@ export class StepPromise extends Promise<unknown> {
     })
     this.#called = called
     this.#settlers = settlers
-    // A step may fail long before it is awaited.
+    // A step may fail long before it is awaited, which Node.js must not report as an unhandled rejection.
     void this.#subscribe(undefined, () => {})
   }
 
+  // Count the reads of `constructor`, and pose as a native promise, so that `await` does not call `then`.
   static {
     void Object.defineProperty(StepPromise.prototype, 'constructor', {
       get(this: object) {
@@ -101,7 +107,10 @@ export class StepPromise extends Promise<unknown> {
   }
 }
 
-/** Whether two reactions are those of one `Promise.all`: it has a built-in callback for each value, and one for all errors. */
+/**
+ * Whether two reactions come from the same call of `Promise.all`. That passes a different built-in callback for each
+ * value, and the same one for all errors.
+ */
 export function shareOneJoin(a: Reaction | undefined, b: Reaction | undefined): boolean {
   if (a === undefined || b === undefined || a.rejected !== b.rejected || a.fulfilled === b.fulfilled) return false
   return [a.fulfilled, b.fulfilled, a.rejected].every(isAnonymousBuiltIn)

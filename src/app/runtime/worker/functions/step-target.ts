@@ -1,3 +1,7 @@
+/**
+ * The interface through which the parts of a workflow function's `ctx` ask for steps. `Execution` implements it. Steps
+ * can be asked for only during a *turn*, which lasts from the delivery of an outcome until the function has to wait.
+ */
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
 import type { ClosedWait } from '../../../model/workflow/reducers/turn-actions.js'
@@ -10,7 +14,7 @@ export interface AskedStep {
   readonly promise: Promise<unknown>
 }
 
-/** The body of an inline step, with its `StepOptions.subject`. */
+/** The body and options of an inline step (`ctx.step`). `subject` says what the step is for, such as an invoice. */
 export interface StepBody extends TaskDefinition {
   readonly subject?: string | undefined
 }
@@ -19,12 +23,12 @@ export interface StepBody extends TaskDefinition {
 export interface StepTarget {
   readonly scopes: Scopes
   /**
-   * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution has a fault, and
-   * the result is undefined.
+   * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution stops with a
+   * *fault*, and the result is undefined. Nothing is thrown, so the function cannot catch its own misuse and go on.
    */
   guard<T>(what: string, action: () => T): T | undefined
   /** Adds a step to the current turn. `body` is that of an inline step. */
   addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep
-  /** Ends an open wait without an outcome. Its promise stays as it is. */
+  /** Ends an open step that only waits, such as a timer or signal, without an outcome. Its promise is not settled. */
   closeWait(wait: ClosedWait): void
 }

@@ -1,4 +1,10 @@
-/** The worker's side of transaction steps (decision 0093). */
+/**
+ * The worker's side of `ctx.transaction`, a step whose writes commit at most once (decision 0093).
+ *
+ * Two rows make that work. The run keeps an *intent row* exactly while the step is running, and the transaction commits
+ * only if that row exists. The transaction also writes the step's result to a *result row*, from which a later attempt,
+ * or the run itself, learns that it has committed.
+ */
 import { outsideTransaction } from '../../../../client/transactions/callback-scope.js'
 import type { Transaction } from '../../../../client/transactions/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -29,6 +35,7 @@ export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: 
     if (intent === undefined) throw new HoldfastError('CANCELLED', 'the step has ended, so nothing was written')
     const value = await callBody(step.handler, tx)
     const { pending, ...result } = storableResult(value, context, job)
+    // A large result is stored apart before the commit, and the result row holds a reference to it.
     if (pending !== undefined) await outsideTransaction(() => host.values.store(pending, () => !context.signal.aborted))
     tx.put(resultKey, encode(result), { codec: 'msgpack', raw: true })
     return result
@@ -42,7 +49,10 @@ export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: 
   return { ...step, handler: handler as Handler }
 }
 
-/** The guard around the whole attempt would notice prototype pollution only after the commit. */
+/**
+ * Calls the body, and throws if it has changed a built-in object such as `Object.prototype`. The whole attempt is
+ * checked for that too, but only after the transaction has committed.
+ */
 async function callBody(body: Handler, tx: Transaction): Promise<unknown> {
   const guard = new BuiltInGuard()
   try {

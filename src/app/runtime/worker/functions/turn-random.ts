@@ -1,14 +1,19 @@
 import { createHash } from 'node:crypto'
 import type { JournalTurn } from '../../../model/workflow/api/types.js'
 
-/** A turn that has drawn values has the mark `#random:SEED:COUNT` among its patches, whose names cannot contain "#". */
+/**
+ * The journal stores a list of *marks* with each turn, in its field `patches`. A turn that has drawn values has the
+ * mark `#random:SEED:COUNT`. It cannot be confused with a name from `ctx.patched`, because those cannot contain "#".
+ */
 const MARK_PREFIX = '#random:'
 
 type Marks = JournalTurn['patches']
 
 /**
- * The values of `ctx.random` and `ctx.uuid` in one turn (decision 0125). They are derived from a seed that is stored
- * with the turn. A new seed is a cause, so a turn that is repeated after a restore draws the same values.
+ * The values of `ctx.random` and `ctx.uuid` in one *turn* of a workflow function, which is its reaction to one outcome
+ * (decision 0125). Each value is a hash of a seed and a counter. The seed is stored with the turn, so a replay draws
+ * the same values. A new seed is a hash of all that the function has received, so even a turn that was lost in a
+ * restore from a backup draws the same values when it is taken again.
  */
 export class TurnRandom {
   readonly #marks: string[]
@@ -16,7 +21,10 @@ export class TurnRandom {
   readonly #seed: string
   #count = 0
 
-  /** `marks` are those of the current turn. The seed comes from its `recorded` marks, or else is `newSeed`. */
+  /**
+   * Adds a mark to `marks`, the list of the current turn, and keeps it up to date. In a replay, the seed comes from
+   * `recorded`, the marks in the journal. Otherwise it is `newSeed`.
+   */
   constructor(marks: string[], recorded: Marks, newSeed: string) {
     this.#marks = marks
     this.#markIndex = marks.length
@@ -48,7 +56,7 @@ export class TurnRandom {
   }
 }
 
-/** Describes a change in the number of values that a turn draws, which would shift the later ones. Null if there is none. */
+/** Describes a change in the number of values that a turn draws, which would shift the later ones, or returns null. */
 export function differenceInDraws(recorded: JournalTurn, replayed: JournalTurn): string | null {
   const before = drawsOf(recorded.patches).count
   const now = drawsOf(replayed.patches).count

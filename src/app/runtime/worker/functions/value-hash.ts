@@ -1,10 +1,15 @@
 import { createHash } from 'node:crypto'
 import { encodeRunValue } from '../../../model/workflow/rows/large-values.js'
 
-/** 66 bits. A hash is compared only with one other, so collisions need no more. */
+/**
+ * 11 characters are 66 bits. That is enough, because a hash is only compared with one other, and not with a whole set.
+ */
 const HASH_LENGTH = 11
 
-/** Hashes a storable value, whatever the order of its objects' keys. The hashes are stored in journals. */
+/**
+ * Hashes the arguments of a step, whatever the order of their objects' keys. A replay compares the hash with the one in
+ * the journal, so the hash of a value must never change between releases.
+ */
 export function hashOf(value: unknown): string {
   return createHash('sha256')
     .update(encodeRunValue('an argument', [withSortedKeys(value)], Number.POSITIVE_INFINITY))
