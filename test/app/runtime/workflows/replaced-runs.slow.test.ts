@@ -26,7 +26,7 @@ describe('a run that replaces another', () => {
     withHost([draft], async ({ app }) => {
       await app.invoke(draft, 'first', { id: 'a', owner: 'ann' })
       expect(await errorOf(app.start(draft, 'second', REUSE))).toMatch(/pass that owner/)
-      expect(await errorOf(app.start(draft, 'third', { ...REUSE, owner: null }))).toMatch(/somebody else/)
+      expect(await errorOf(app.start(draft, 'third', { ...REUSE, owner: null }))).toMatch(/has an owner/)
       await app.invoke(draft, 'third', { ...REUSE, owner: 'ann' })
     }))
 
