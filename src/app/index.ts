@@ -11,11 +11,10 @@ export type { LeveledLogger } from '../common/base/logger.js'
 export type { Schema } from '../common/base/schema.js'
 export type { ClientLimits, ClientQuota } from './http/admission/client-limits.js'
 export {
-  type ExposeEntityOptions,
-  type ExposeWorkflowOptions,
   type Exposure,
   expose,
 } from './http/expose.js'
+export type { ExposeEntityOptions, ExposeWorkflowOptions } from './http/expose-options.js'
 export type { AttachOptions, HttpHandler } from './http/handler.js'
 export { type ExposeListOptions, exposeList, type ListContext } from './http/lists/expose-list.js'
 export { fromNodeHandler } from './http/node-handler.js'
@@ -69,6 +68,7 @@ export type {
   TickContext,
   View,
   ViewContext,
+  WithSchemas,
 } from './model/entity/types.js'
 export { cloneValue } from './model/entity/values.js'
 export type { IndexHandle, IndexStatus } from './model/index-types.js'
@@ -112,6 +112,7 @@ export type {
   UpdateOptions,
   WorkflowClient,
 } from './model/workflow/api/run-types.js'
+export type { WithParsedTypes } from './model/workflow/api/sent-types.js'
 export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/api/task.js'
 export type { Task, TaskContext, TaskOptions } from './model/workflow/api/task-types.js'
 export type {

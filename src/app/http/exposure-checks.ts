@@ -10,7 +10,7 @@ import { expectExposable } from '../model/entity/view.js'
 import { expectPriority } from '../model/limit/priority.js'
 import { expectIdReuse } from '../model/workflow/api/start-options.js'
 import type { WorkflowDefinition } from '../model/workflow/definitions/definition.js'
-import type { ExposeEntityOptions, ExposeWorkflowOptions } from './expose.js'
+import type { ExposeEntityOptions, ExposeWorkflowOptions } from './expose-options.js'
 import { expectRule, OPERATOR_OPERATIONS, operationsOf, RUN_PERMISSIONS } from './rules.js'
 
 const NAMES = 'an array of strings or undefined'

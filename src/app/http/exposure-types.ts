@@ -152,7 +152,8 @@ type Selected<Target, Parts extends Listed, Kind extends keyof PartsOf<Target>> 
   [Name in Parts[Kind]]: Field<PartsOf<Target>[Kind], Name>
 }
 
-export interface EntityApi<Target, Parts extends Listed> {
+// These are aliases, which the compiler expands in a user's declaration files. It could not import an interface from here.
+type EntityApi<Target, Parts extends Listed> = {
   entity: Field<Target, 'type'>
   commands: Selected<Target, Parts, 'commands'>
   views: Selected<Target, Parts, 'views'>
@@ -160,7 +161,7 @@ export interface EntityApi<Target, Parts extends Listed> {
   liveInput: true extends Parts['hasInput'] ? { value: Field<Field<Field<Target, 'types'>, 'live'>, 'input'> } : object
 }
 
-export interface RunApi<Target, Parts extends Listed> {
+type RunApi<Target, Parts extends Listed> = {
   workflow: Field<Target, 'type'>
   input: Field<Target, 'signature'> extends (input: infer Input) => unknown ? Input : never
   result: Field<Target, 'signature'> extends (input: never) => infer Result ? Result : never
@@ -173,7 +174,7 @@ export interface RunApi<Target, Parts extends Listed> {
   startOptions: 'authorizeId' extends Parts['options'] ? { id: true } : object
 }
 
-interface UpdateApi<Update> {
+type UpdateApi<Update> = {
   input: IfTakesData<Update, SentUpdatePart<Update, 'input'>>
   output: UpdatePart<Update, 'output'>
 }

@@ -89,7 +89,7 @@ export interface HttpAccess {
  *
  * @example
  * ```ts
- * const ownsEntity: AccessRule = ({ caller, id }) => caller === id
+ * expose(Counter, { views: ['count'], authorize: ({ caller, id }) => caller === id })
  * ```
  */
 export type AccessRule<Access = HttpAccess> = 'everybody' | ((access: Access) => boolean | Promise<boolean>)

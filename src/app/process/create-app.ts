@@ -132,7 +132,7 @@ export interface RunningApp extends App {
    * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
    * @example
    * ```ts
-   * const api = app.httpHandler({ basePath: '/api', expose: [expose(Counter, { views: ['count'] })] })
+   * const api = app.httpHandler({ basePath: '/api', expose: [expose(Counter, { views: ['count'], authorize: 'everybody' })] })
    * express().use(api.node).listen(3000)
    * ```
    */

@@ -6,7 +6,7 @@ import { createAdaptorServer } from '@hono/node-server'
 import express from 'express'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import {
   type Exposure,
@@ -21,6 +21,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
+import { WAIT } from '../../../support/wait.js'
 import { type Answer, Visitor } from '../admission/visitor.js'
 import { serveToClusterUser } from '../cluster-users.js'
 import { openApp } from '../fixtures.js'
@@ -242,7 +243,7 @@ beforeAll(async () => {
   await startTrip({ id: 'anns', owner: 'ann' })
   await startTrip({ id: 'apps' })
   await app.invoke(wakeUp)
-  await expect.poll(() => app.index(Room, 'bySize').scanPage({})).toBeDefined()
+  await vi.waitFor(() => app.index(Room, 'bySize').scanPage({}), WAIT)
 })
 afterAll(async () => {
   await app.close()
