@@ -91,20 +91,20 @@ export class Access {
   #principal: Principal | undefined
   /** A run's owner never changes, so a stream reads it only once. The host checks it with every request. */
   #run: { readonly id: string; readonly owner: string | null } | undefined
-  readonly #exchange: RequestSource
+  readonly #source: RequestSource
   readonly #policy: AccessPolicy
 
-  constructor(exchange: RequestSource, policy: AccessPolicy) {
-    this.#exchange = exchange
+  constructor(source: RequestSource, policy: AccessPolicy) {
+    this.#source = source
     this.#policy = policy
   }
 
   get shared(): ServiceState {
-    return this.#exchange.shared
+    return this.#source.shared
   }
 
   get visitor(): Visitor {
-    return this.#exchange.ticket.visitor
+    return this.#source.ticket.visitor
   }
 
   /** When the caller's authentication expires, in cluster time. */
@@ -115,7 +115,7 @@ export class Access {
   /** Identifies the caller and returns the body. Every route starts with this. */
   async admit(): Promise<Buffer> {
     const { guard, permission, type } = this.#policy
-    const { transport, ticket, viewArguments } = this.#exchange
+    const { transport, ticket, viewArguments } = this.#source
     const { viewArgumentsLengthMax } = this.shared.limits
     if (viewArguments.length > viewArgumentsLengthMax)
       throw new HoldfastError('TOO_LARGE', `the arguments of a view exceed ${viewArgumentsLengthMax} characters`)
@@ -123,7 +123,7 @@ export class Access {
     // access after a revocation, by delaying its body.
     this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
     const hasBody = !['GET', 'HEAD'].includes(transport.request.method)
-    const body = (hasBody ? await this.#exchange.readBody?.() : undefined) ?? Buffer.alloc(0)
+    const body = (hasBody ? await this.#source.readBody?.() : undefined) ?? Buffer.alloc(0)
     this.caller = await this.#authenticate()
     ticket.admitCaller(this.caller)
     if (body.length > 0) ticket.trackMemory(ticket.admitInput(body.toString('latin1')))
@@ -132,26 +132,26 @@ export class Access {
   }
 
   admitListPage(rows: number): void {
-    this.#exchange.ticket.admitListPage(rows)
+    this.#source.ticket.admitListPage(rows)
   }
 
   chargeListBytes(bytes: number): void {
-    this.#exchange.ticket.chargeListBytes(bytes)
+    this.#source.ticket.chargeListBytes(bytes)
   }
 
   /** Only identifies the caller, for the app's own routes, which need no permission. */
   async identify(): Promise<string | null> {
     const { guard, authenticate } = this.#policy
-    const native = this.#exchange.transport.native as IncomingMessage
+    const native = this.#source.transport.native as IncomingMessage
     if (authenticate === undefined) this.#principal = await guard?.identify(native)
     const caller = await this.#authenticate()
-    this.#exchange.ticket.admitCaller(caller)
+    this.#source.ticket.admitCaller(caller)
     this.#expectUnexpired()
     return caller
   }
 
   #expectUnexpired(): void {
-    if (this.#expiresAtMs === Number.POSITIVE_INFINITY || this.#exchange.shared.nowMs() < this.#expiresAtMs) return
+    if (this.#expiresAtMs === Number.POSITIVE_INFINITY || this.#source.shared.nowMs() < this.#expiresAtMs) return
     throw new HoldfastError('UNAUTHENTICATED', 'the authentication has expired; log in again')
   }
 
@@ -206,7 +206,7 @@ export class Access {
 
   /** Returns what the app's hooks are told about an action. */
   describe({ isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, listPage: _listPage, ...action }: Action): HttpAccess {
-    return { ...action, caller: this.caller, address: this.#exchange.ticket.address }
+    return { ...action, caller: this.caller, address: this.#source.ticket.address }
   }
 
   /** Describes the run for which this request has been authorized. */
@@ -234,7 +234,7 @@ export class Access {
    * @throws HoldfastError `OVERLOADED` if the client has too many watches or feeds.
    */
   admitStream(action: Action, onDenied: (error: unknown) => void): () => void {
-    const { ticket, login } = this.#exchange
+    const { ticket, login } = this.#source
     const release = ticket.admitWatch(this.#feedOf(action))
     let isChecking = false
     const stopRenewing = login.onRenewal(() => {
@@ -269,7 +269,7 @@ export class Access {
    * because a client cannot multiply such feeds.
    */
   #feedOf({ id, name, isPerCaller, listPage }: Action): Feed | null {
-    const { viewArguments } = this.#exchange
+    const { viewArguments } = this.#source
     const bytes = FEED_BYTES_PER_CHARACTER * viewArguments.length
     if (listPage !== undefined) return { entity: `${this.#policy.type} ${name}`, view: listPage, bytes }
     if (!isPerCaller && ['', '[]'].includes(viewArguments)) return null
@@ -320,7 +320,7 @@ export class Access {
       const user = this.#principal?.user ?? ANYBODY.user
       return user === ANYBODY.user ? null : user
     }
-    const result = (await this.#exchange.login.check(authenticate)) ?? null
+    const result = (await this.#source.login.check(authenticate)) ?? null
     if (result === null) return null
     const { caller, expiresAt } =
       typeof result === 'object' ? result : { caller: result, expiresAt: Number.POSITIVE_INFINITY }

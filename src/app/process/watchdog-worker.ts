@@ -1,17 +1,11 @@
 /**
- * The watchdog's worker thread, started by `WatchdogThread`. If user code blocks the main thread for too long, it
- * records the culprit in the store, so that the next host does not run it again, and kills the process.
+ * The watchdog's worker thread, started by `WatchdogThread`. It observes the main thread through shared memory. If user
+ * code blocks that thread for too long, it records the culprit in the store, so that the next host does not run it
+ * again, and kills the process.
  *
- * One loop watches the synchronous code of entities. A blocking call has its input *quarantined* (refused for an hour),
- * or else its entity *suspended* (stopped until an operator resumes it). The other loop watches asynchronous
- * *handlers*, such as tasks and consumers.
- *
- * The main thread describes itself in two shared arrays:
- * - `running`: `[0]` counts entries into and exits from an entity's code, so an odd value identifies one *invocation*.
- *   `[1]` indexes `entityTypes`, and `[2]` is the shard number. `[3]` and `[4]` are where the handler's name and its
- *   input end in `invocationBytes`. `[5]` is 1 if a client may have chosen the input. `[6]` is the length of the
- *   entity's id, whose code units follow.
- * - `pulse`: `[0]` increases while the event loop runs, and `[1]` counts unfinished handlers.
+ * One loop watches *invocations*: calls of the synchronous code of entities, each identified by the value of a shared
+ * counter. One that blocks has its input *quarantined* (refused for an hour), or else its entity *suspended* (stopped
+ * until an operator resumes it). The other loop watches asynchronous *handlers*, such as tasks and consumers.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
@@ -25,6 +19,7 @@ import type { EntityKey, QuarantinedInput, Suspension } from '../model/entity/ro
 import type { Invocation } from '../runtime/base/ports.js'
 import { handlesOneInput, reportInput } from './input-report.js'
 import type { ProbeResult, WatchdogData } from './watchdog.js'
+import { PULSE, RUNNING } from './watchdog-memory.js'
 
 /** `slow` is provisional. It is followed by `stuck` if the code reaches the limit, and by `returned` if it does not. */
 type Verdict = 'slow' | 'stuck' | 'returned'
@@ -66,14 +61,14 @@ const blockedByInput = { entity: false, handler: false }
 
 await Promise.all([watchEntities(), watchHandlers()])
 
-/** Polls the counter `running[0]`. If it keeps the same odd value, one call of an entity's code has not returned. */
+/** Polls the shared counter. If it keeps the same odd value, one call of an entity's code has not returned. */
 async function watchEntities(): Promise<never> {
   for (;;) {
-    const invocation = Atomics.load(running, 0)
+    const invocation = Atomics.load(running, RUNNING.counter)
     const rssBytes = invocation % 2 === 0 ? 0 : process.memoryUsage.rss()
     await sleep(POLL_MS)
-    const isRunning = invocation % 2 !== 0 && Atomics.load(running, 0) === invocation
-    reportBlocking('entity', isRunning && running[5] === 1)
+    const isRunning = invocation % 2 !== 0 && Atomics.load(running, RUNNING.counter) === invocation
+    reportBlocking('entity', isRunning && running[RUNNING.isFromClient] === 1)
     if (!isRunning || !(await keepsRunning(invocation, limitMs / 20))) continue
     if (await isDebugged()) await keepsRunning(invocation, Number.POSITIVE_INFINITY)
     else await handleSlowInvocation(invocation, rssBytes)
@@ -87,12 +82,12 @@ async function watchEntities(): Promise<never> {
 async function watchHandlers(): Promise<never> {
   const blockedMs = new Map<string, number>()
   for (;;) {
-    const before = Atomics.load(pulse, 0)
+    const before = Atomics.load(pulse, PULSE.beats)
     await sleep(PROBE_INTERVAL_MS)
-    const result = Atomics.load(pulse, 0) === before ? await probe() : null
-    const handler = result === null && Atomics.load(pulse, 1) > 0 ? UNKNOWN_HANDLER : result?.handler
+    const result = Atomics.load(pulse, PULSE.beats) === before ? await probe() : null
+    const handler = result === null && Atomics.load(pulse, PULSE.openHandlers) > 0 ? UNKNOWN_HANDLER : result?.handler
     reportBlocking('handler', handlesOneInput(handler))
-    if (Atomics.load(pulse, 0) !== before || result?.isDebugged) blockedMs.clear()
+    if (Atomics.load(pulse, PULSE.beats) !== before || result?.isDebugged) blockedMs.clear()
     else if (handler) {
       const { description, timeoutMs, job } = handler
       const key = job?.name ?? description
@@ -141,7 +136,7 @@ function askMainThread(): Promise<ProbeResult | null> {
 
 /** Bun and Deno cannot interrupt the main thread, so only what is in shared memory is known. */
 function resultWithoutInspector(): ProbeResult {
-  const isHandlerRunning = Atomics.load(pulse, 1) > 0
+  const isHandlerRunning = Atomics.load(pulse, PULSE.openHandlers) > 0
   const handler = { description: 'probably a task or consumer', timeoutMs: handlerLimitMs }
   return { isDebugged: wasDebuggedAtStart, handler: isHandlerRunning ? handler : null }
 }
@@ -180,9 +175,13 @@ function connectToStore(): Promise<Holdfast | null> {
  * code is not blamed when the whole process was paused.
  */
 async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
-  for (let remainingMs = ms; remainingMs > 0 && Atomics.load(running, 0) === invocation; remainingMs -= POLL_MS)
+  for (
+    let remainingMs = ms;
+    remainingMs > 0 && Atomics.load(running, RUNNING.counter) === invocation;
+    remainingMs -= POLL_MS
+  )
     await sleep(POLL_MS)
-  return Atomics.load(running, 0) === invocation
+  return Atomics.load(running, RUNNING.counter) === invocation
 }
 
 /**
@@ -193,11 +192,14 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
  * well before the limit. It is undone if the code returns in time, and expires if the process dies first.
  */
 async function handleSlowInvocation(invocation: number, rssBytes: number): Promise<void> {
-  const id = String.fromCharCode(...running.subarray(7, 7 + running[6]!))
-  const entity: EntityKey = { shard: [app, entityTypes[running[1]!]!, running[2]!], id }
+  const id = String.fromCharCode(...running.subarray(RUNNING.idStart, RUNNING.idStart + running[RUNNING.idLength]!))
+  const entity: EntityKey = {
+    shard: [app, entityTypes[running[RUNNING.entityType]!]!, running[RUNNING.shardNumber]!],
+    id,
+  }
   const input = runningInput()
   const connected = connectToStore()
-  const listing = input && listWhileAllocating(connected, { invocation, rssBytes, entity, handler: input.handler })
+  const recording = input && recordIfAllocating(connected, { invocation, rssBytes, entity, handler: input.handler })
   // The three waits add up to the limit: 1/20 of it in `watchEntities`, 1/5 here, and 3/4 below.
   if (await keepsRunning(invocation, limitMs / 5)) {
     const provisionalWrite = connected.then((db) => writeVerdict(db, entity, input, 'slow'))
@@ -212,7 +214,7 @@ async function handleSlowInvocation(invocation: number, rssBytes: number): Promi
       killProcess()
     }
   }
-  await listing
+  await recording
   await (await connected)?.close()
 }
 
@@ -221,7 +223,7 @@ async function handleSlowInvocation(invocation: number, rssBytes: number): Promi
  * is added to the stored list of those that hosts run under a time limit. It is removed again if the invocation
  * returns.
  */
-async function listWhileAllocating(
+async function recordIfAllocating(
   connected: Promise<Holdfast | null>,
   suspect: { invocation: number; rssBytes: number; entity: EntityKey; handler: string },
 ): Promise<void> {
@@ -232,7 +234,7 @@ async function listWhileAllocating(
     while (process.memoryUsage.rss() - rssBytes < SUSPECT_GROWTH_BYTES) {
       if (!(await keepsRunning(invocation, POLL_MS))) return
     }
-    if (db === null || Atomics.load(running, 0) !== invocation) return
+    if (db === null || Atomics.load(running, RUNNING.counter) !== invocation) return
     const remove = await recordSuspectedHandler(db, entity.shard, {
       handler,
       ttlMs: QUARANTINE_MS,
@@ -246,9 +248,12 @@ async function listWhileAllocating(
 }
 
 function runningInput(): Invocation | null {
-  if (running[3] === 0) return null
-  const handler = Buffer.from(invocationBytes.subarray(0, running[3])).toString()
-  return { handler, input: Uint8Array.from(invocationBytes.subarray(running[3], running[4])) }
+  if (running[RUNNING.handlerEnd] === 0) return null
+  const handler = Buffer.from(invocationBytes.subarray(0, running[RUNNING.handlerEnd])).toString()
+  return {
+    handler,
+    input: Uint8Array.from(invocationBytes.subarray(running[RUNNING.handlerEnd], running[RUNNING.inputEnd])),
+  }
 }
 
 /** Returns the entity's new row. Earlier quarantined inputs are kept, so that two of them cannot take turns. */

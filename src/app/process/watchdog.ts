@@ -13,6 +13,7 @@ import type { Logger } from '../../common/base/ports.js'
 import { hostModuleUrl } from '../../common/process/package.js'
 import type { EntityKey } from '../model/entity/rows.js'
 import type { HandlerScope, Invocation } from '../runtime/base/ports.js'
+import { PULSE, RUNNING } from './watchdog-memory.js'
 
 export interface WatchdogOptions {
   readonly app: string
@@ -38,16 +39,9 @@ export interface WatchdogData extends WatchdogOptions {
   readonly probeKey: string
   /** Replaces `ProbeResult.isDebugged` in runtimes that cannot probe. */
   readonly wasDebuggedAtStart: boolean
-  /** Shared memory: `[0]` increases while the main thread's event loop runs, and `[1]` counts unfinished handlers. */
+  /** Shared memory that shows whether the event loop is running. `PULSE` names its positions. */
   readonly pulse: Int32Array
-  /**
-   * Shared memory that describes the running handler:
-   * - `[0]` counts entries into and exits from user code, so it is odd while user code runs.
-   * - `[1]` is an index into `entityTypes`, and `[2]` is the shard number.
-   * - `[3]` and `[4]` are where the handler and the input end in `invocationBytes`. `[3]` is 0 without an `Invocation`.
-   * - `[5]` is 1 if a client may have chosen the input.
-   * - `[6]` is the length of the entity id, whose UTF-16 code units follow.
-   */
+  /** Shared memory that describes the current call of an entity's code. `RUNNING` names its positions. */
   readonly running: Int32Array
   /** Shared memory with the running `Invocation`. It is copied, because hashing every input would cost more. */
   readonly invocationBytes: Uint8Array
@@ -89,32 +83,32 @@ export class WatchdogThread {
     this.#worker = new threads.Worker(hostModuleUrl('app/process/watchdog-worker'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
-    this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, 0, 1), PULSE_MS).unref()
+    this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, PULSE.beats, 1), PULSE_MS).unref()
     const probe = (): ProbeResult => ({ isDebugged: inspector.url() !== undefined, handler: currentScope() ?? null })
     Object.defineProperty(globalThis, Symbol.for(this.#probeKey), { value: probe, configurable: true })
   }
 
   enter({ shard, id }: EntityKey, invocation?: Invocation): void {
     const running = this.#running
-    running[1] = this.#entityTypes.indexOf(shard[1])
-    running[2] = shard[2]
-    running[3] = 0
+    running[RUNNING.entityType] = this.#entityTypes.indexOf(shard[1])
+    running[RUNNING.shardNumber] = shard[2]
+    running[RUNNING.handlerEnd] = 0
     if (invocation !== undefined) this.#share(invocation)
-    running[5] = Number(invocation !== undefined && !invocation.isScheduled)
-    running[6] = id.length
-    for (let at = 0; at < id.length; at++) running[7 + at] = id.charCodeAt(at)
-    Atomics.add(running, 0, 1)
+    running[RUNNING.isFromClient] = Number(invocation !== undefined && !invocation.isScheduled)
+    running[RUNNING.idLength] = id.length
+    for (let at = 0; at < id.length; at++) running[RUNNING.idStart + at] = id.charCodeAt(at)
+    Atomics.add(running, RUNNING.counter, 1)
   }
 
   leave(): void {
-    Atomics.add(this.#running, 0, 1)
+    Atomics.add(this.#running, RUNNING.counter, 1)
   }
 
   /** Counts a task or consumer as running until `action` has returned, and any promise from it has settled. */
   trackHandler<T>(action: () => T): T {
-    const done = () => Atomics.sub(this.#pulse, 1, 1)
+    const done = () => Atomics.sub(this.#pulse, PULSE.openHandlers, 1)
     let result: T | undefined
-    Atomics.add(this.#pulse, 1, 1)
+    Atomics.add(this.#pulse, PULSE.openHandlers, 1)
     try {
       result = action()
       return result
@@ -137,8 +131,8 @@ export class WatchdogThread {
     const start = this.#sharedHandler.bytes
     if (start + bytes.length > shared.length) return
     shared.set(bytes, start)
-    this.#running[3] = start
-    this.#running[4] = start + bytes.length
+    this.#running[RUNNING.handlerEnd] = start
+    this.#running[RUNNING.inputEnd] = start + bytes.length
   }
 }
 

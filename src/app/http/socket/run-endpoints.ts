@@ -105,7 +105,7 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
     // The run has no value yet, but the page still shows one, from an earlier run or from before a restore. Act as if
     // there were a successor, which makes the page drop its value and ask again.
-    if (!hasChanged && request.updates === 0 && request.message.hasValue === true) return request.pushJson('[]', false)
+    if (!hasChanged && request.updates === 0 && request.message.hasValue === true) return sendRunEnded(request)
     if (!hasChanged) continue
     request.hold(sizeOf(value, Number.POSITIVE_INFINITY))
     await request.untilWritable()
@@ -116,9 +116,14 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
     sent = value
   }
   if (reuseId === 'never') return
-  request.pushJson('[]', false)
+  sendRunEnded(request)
   do await sleep(request, SUCCESSOR_POLL_MS)
   while (!request.signal.aborted && !(await hasSuccessor(request, sent)))
+}
+
+/** An empty list of edits tells the page that its value is that of a run which has ended. */
+function sendRunEnded(request: SocketRequest): void {
+  request.pushJson('[]', false)
 }
 
 /** A successor that has already ended with the same value makes no difference to the watch. */

@@ -115,21 +115,21 @@ async function run({ task, args, fields, keys, traceparent }: RunRequest): Promi
 function noticeSender() {
   const chunks = new ChunkEncoder()
   /** The newest checkpoint that has not been sent. */
-  let value: Uint8Array | undefined
+  let unsent: Uint8Array | undefined
   let timer: NodeJS.Timeout | undefined
   let sentMs = Number.NEGATIVE_INFINITY
   let isClosed = false
   const flush = () => {
     clearTimeout(timer)
-    send({ kind: 'progress', value })
-    value = undefined
+    send({ kind: 'progress', value: unsent })
+    unsent = undefined
     timer = undefined
     sentMs = performance.now()
   }
   return {
     progress(checkpoint?: unknown) {
       if (isClosed) return
-      if (checkpoint !== undefined) value = encodeProgress(checkpoint).slice()
+      if (checkpoint !== undefined) unsent = encodeProgress(checkpoint).slice()
       if (performance.now() - sentMs >= PROGRESS_INTERVAL_MS) flush()
       else timer ??= setTimeout(flush, PROGRESS_INTERVAL_MS)
     },

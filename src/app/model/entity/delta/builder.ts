@@ -69,16 +69,17 @@ export class DeltaBuilder {
     const undoLog = usage?.undoLog ?? null
     if (Array.isArray(before) && Array.isArray(after)) {
       const items = originalItems(before, undoLog, { start: 0, end: undoLog?.length ?? before.length })
-      return this.#rearranged(items, after, { start: 0, length: after.length }, [])
+      return this.#rearrangeDelta(items, after, { start: 0, length: after.length }, [])
     }
     const isComparable = undoLog === null && Object.getPrototypeOf(before) === Object.getPrototypeOf(after)
-    return isComparable ? this.#replaced(before, after) : replacementBy(after)
+    return isComparable ? this.#diffByKeys(before, after) : replacementBy(after)
   }
 
   #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
     // The old entries of a cleared map or set are unknown, so it is stored whole.
     if (undoLog?.wasCleared) return container
-    if (undoLog?.itemsBeforeMove) return this.#moved(undoLog.itemsBeforeMove, container as unknown[], usedKeys)
+    if (undoLog?.itemsBeforeMove)
+      return this.#arrayAfterMoves(undoLog.itemsBeforeMove, container as unknown[], usedKeys)
     if (Array.isArray(container)) return this.#arrayChangedInPlace(container, { usedKeys, undoLog })
     const edits: Edits = []
     for (const key of usedKeys?.keys() ?? []) {
@@ -111,7 +112,7 @@ export class DeltaBuilder {
     }
     if (mayHaveMoved) {
       const before = originalItems(array, undoLog, { start, end: Math.min(end, oldLength) })
-      return this.#rearranged(before, array.slice(start, end), { start, length: array.length }, edits)
+      return this.#rearrangeDelta(before, array.slice(start, end), { start, length: array.length }, edits)
     }
     for (const at of written) {
       if (at >= array.length) break
@@ -123,7 +124,7 @@ export class DeltaBuilder {
   }
 
   /** Compares an array with its items before a method such as `shift` or `sort` moved them. */
-  #moved(before: readonly unknown[], array: readonly unknown[], usedKeys: Usage['usedKeys']): unknown {
+  #arrayAfterMoves(before: readonly unknown[], array: readonly unknown[], usedKeys: Usage['usedKeys']): unknown {
     const { length } = array
     const isInPlace = (at: number) => at < before.length && Object.is(before[at], array[at])
     let start = 0
@@ -136,7 +137,7 @@ export class DeltaBuilder {
     }
     if (start === end && length === before.length) return editDelta(edits)
     // Only the span `[start, end)` is rebuilt, but its items may come from any old position from `start` on.
-    return this.#rearranged(before.slice(start), array.slice(start, end), { start, length }, edits)
+    return this.#rearrangeDelta(before.slice(start), array.slice(start, end), { start, length }, edits)
   }
 
   /**
@@ -144,17 +145,23 @@ export class DeltaBuilder {
    * can. `before` has old items from `start` on, `length` is the array's new length, and `edits` are those outside the
    * span.
    */
-  #rearranged(before: unknown[], after: unknown[], { start, length }: { start: number; length: number }, edits: Edits) {
+  #rearrangeDelta(
+    before: unknown[],
+    after: unknown[],
+    { start, length }: { start: number; length: number },
+    edits: Edits,
+  ) {
     const pieces = piecesOf(before, after, start)
     // `pieces` mixes arrays of new items with pairs of numbers. Each pair is the old index and the count of copied
     // items.
-    const runs = pieces.filter((piece) => typeof piece === 'number')
+    const copies = pieces.filter((piece) => typeof piece === 'number')
     // Nothing of the old array is left.
-    if (runs.length === 0 && after.length === length) return replacementBy(after)
+    if (copies.length === 0 && after.length === length) return replacementBy(after)
     // The reducer may also have changed something inside a copied item. Edits apply first, so they use old indexes.
-    for (let run = 0; run < runs.length; run += 2) {
-      const from = runs[run]!
-      for (let at = from; at < from + runs[run + 1]!; at++) this.#addInnerEdit(edits, at, before[at - start])
+    for (let pair = 0; pair < copies.length; pair += 2) {
+      const from = copies[pair]!
+      const count = copies[pair + 1]!
+      for (let at = from; at < from + count; at++) this.#addInnerEdit(edits, at, before[at - start])
     }
     this.#cost.operations += moveCost(after.length)
     return [DeltaTag.rearrange, start, length, pieces, ...edits]
@@ -164,7 +171,7 @@ export class DeltaBuilder {
    * Compares an object, map or set with another that has replaced it. The new one is stored whole if half of the old
    * keys are gone, or if the keys have another order, which edits cannot express because they only append keys.
    */
-  #replaced(before: object, after: object): unknown {
+  #diffByKeys(before: object, after: object): unknown {
     const oldKeys = keysOf(before)
     const newKeys = keysOf(after)
     const kept = oldKeys.filter((key) => hasKey(after, key))

@@ -79,28 +79,27 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   const samples = place.after.map((values) => values.filter(isRecord))
   const after = samples.flat()
   if (before.length === 0 || after.length === 0) return
-  const names = allNames(after)
+  const names = allKeys(after)
   // If the samples disagree on the keys, those are generated ids and not fields. The object is then treated as a
   // collection.
-  const hasRandomKeys = samples.some((objects) => objects.length > 0 && allNames(objects).length < names.length)
-  if (hasRandomKeys) return yield* findChanges(inside(place, `${place.name}[]`, propertiesOf))
+  const hasRandomKeys = samples.some((objects) => objects.length > 0 && allKeys(objects).length < names.length)
+  if (hasRandomKeys) return yield* findChanges(inside(place, `${place.name}[]`, valuesOf))
 
   const added = onlyIn(after, before)
   const removed = onlyIn(before, after)
   if (removed.length > 0) yield { type: 'removed' }
   for (const field of added) yield* findValueOf(field, place, removed)
-  for (const field of names)
-    yield* findChanges(inside(place, nameOf(place, field), (value) => propertiesOf(value, field)))
+  for (const field of names) yield* findChanges(inside(place, pathOf(place, field), (value) => valuesOf(value, field)))
 
   // An object whose values are all objects may be a map from ids. The entries that ticks have added to it are in no
   // sample, so they get the same new fields as the entries that are.
-  if (!after.flatMap((object) => propertiesOf(object)).every(isRecord)) return
-  const entries = inside(place, `${place.name}[]`, propertiesOf)
-  const known = new Set([...names, ...allNames(before)])
-  const later = place.restored
+  if (!after.flatMap((object) => valuesOf(object)).every(isRecord)) return
+  const entries = inside(place, `${place.name}[]`, valuesOf)
+  const sampledKeys = new Set([...names, ...allKeys(before)])
+  const addedByTicks = place.restored
     .filter(isRecord)
-    .flatMap((object) => namesOf(object).flatMap((key) => (known.has(key) ? [] : [object[key]])))
-  yield* findChanges({ ...entries, restored: later })
+    .flatMap((object) => namesOf(object).flatMap((key) => (sampledKeys.has(key) ? [] : [object[key]])))
+  yield* findChanges({ ...entries, restored: addedByTicks })
 }
 
 /**
@@ -108,12 +107,12 @@ function* findChangesInObjects(place: Place): Generator<Change> {
  * items of a collection start with different values.
  */
 function* findValueOf(field: string, place: Place, removed: readonly string[]): Generator<Change> {
-  const name = nameOf(place, field)
-  const objects = place.restored.filter(isRecord).filter((object) => propertiesOf(object, field).length === 0)
-  const values = place.after.flatMap((sample) => sample.flatMap((value) => propertiesOf(value, field)))
+  const name = pathOf(place, field)
+  const objects = place.restored.filter(isRecord).filter((object) => valuesOf(object, field).length === 0)
+  const values = place.after.flatMap((sample) => sample.flatMap((value) => valuesOf(value, field)))
   const isInCollection = name.includes('[]')
   if (objects.length > 0 && removed.length > 0)
-    yield { type: 'unconvertible', problem: `the new live field ${name} may replace ${nameOf(place, removed[0]!)}` }
+    yield { type: 'unconvertible', problem: `the new live field ${name} may replace ${pathOf(place, removed[0]!)}` }
   else if (objects.length > 0 && isInCollection && !values.every((value) => isEqualValue(value, values[0])))
     yield { type: 'unconvertible', problem: `the new live field ${name} starts with another value in each item` }
   else yield { type: 'added', objects, field, value: values[0] }
@@ -130,26 +129,26 @@ function itemsOf(value: unknown): unknown[] {
 }
 
 /** Returns the values of an object, or only that of `field`. */
-function propertiesOf(value: unknown, field?: string): unknown[] {
+function valuesOf(value: unknown, field?: string): unknown[] {
   if (!isRecord(value)) return []
   if (field !== undefined && !Object.hasOwn(value, field)) return []
   const names = field === undefined ? Object.keys(value) : [field]
   return names.map((name) => value[name]).filter((each) => each !== undefined)
 }
 
-function nameOf({ name }: Place, field: string): string {
+function pathOf({ name }: Place, field: string): string {
   return name === '' ? field : `${name}.${field}`
 }
 
-function allNames(objects: readonly Properties[]): string[] {
+function allKeys(objects: readonly Properties[]): string[] {
   return [...new Set(objects.flatMap(namesOf))]
 }
 
 /** Returns the fields that all of `objects` have, and none of `others`. */
 function onlyIn(objects: readonly Properties[], others: readonly Properties[]): string[] {
-  const excluded = new Set(allNames(others))
-  const isInAll = (name: string) => objects.every((object) => propertiesOf(object, name).length > 0)
-  return allNames(objects).filter((name) => !excluded.has(name) && isInAll(name))
+  const excluded = new Set(allKeys(others))
+  const isInAll = (name: string) => objects.every((object) => valuesOf(object, name).length > 0)
+  return allKeys(objects).filter((name) => !excluded.has(name) && isInAll(name))
 }
 
 function commonKind(values: readonly unknown[]): string | undefined {

@@ -43,9 +43,9 @@ export class LiveState {
   readonly #key: EntityKey
   readonly #schemaVersion: number
   /** A checkpoint that another version has written, until a tick has converted it. */
-  #foreign: Checkpoint | undefined
+  #otherVersionCheckpoint: Checkpoint | undefined
   /** The origin of a restored checkpoint, until a tick has compared it with this code. */
-  #unchecked: LiveOrigin | undefined
+  #uncheckedOrigin: LiveOrigin | undefined
   /** The row of a new origin, which is written with the next checkpoint. */
   #originRow: RowWrite | undefined
   /** The `value` of the last checkpoint. */
@@ -58,11 +58,11 @@ export class LiveState {
   constructor(key: EntityKey, schemaVersion: number, { checkpoint, origin }: StoredLiveState = {}) {
     this.#key = key
     this.#schemaVersion = schemaVersion
-    this.#unchecked = origin
+    this.#uncheckedOrigin = origin
     if (checkpoint?.schemaVersion === schemaVersion) {
       this.value = freeze(checkpoint.state)
       this.#saved = this.value
-    } else this.#foreign = checkpoint
+    } else this.#otherVersionCheckpoint = checkpoint
   }
 
   /**
@@ -88,8 +88,8 @@ export class LiveState {
     this.#working = null
     const step = machine.tick(handler, nowMs, this.#owner)
     this.#working = working
-    this.#foreign = undefined
-    this.#unchecked = undefined
+    this.#otherVersionCheckpoint = undefined
+    this.#uncheckedOrigin = undefined
     this.#originRow = originRow
     this.value = next
     // Write a checkpoint together with the commit. Otherwise a crash could restore an older live state, whose ticks
@@ -111,7 +111,7 @@ export class LiveState {
 
   #start(machine: EntityMachine, durableState: unknown): Start {
     if (this.value !== null) return this.#resume(machine, this.value)
-    const migrated = this.#foreign && this.#migrate(machine, this.#foreign, durableState)
+    const migrated = this.#otherVersionCheckpoint && this.#migrate(machine, this.#otherVersionCheckpoint, durableState)
     if (migrated) return migrated
     const state = this.#initialState(machine, durableState)
     return { state, originRow: encodeOrigin(machine, machine.state, state) }
@@ -119,18 +119,19 @@ export class LiveState {
 
   /** Gives a restored checkpoint the fields that the code has gained since it was written. */
   #resume(machine: EntityMachine, value: object): Start {
-    if (this.#unchecked === undefined) return { state: value }
+    if (this.#uncheckedOrigin === undefined) return { state: value }
     const state = cloneValue(value)
-    const changed = addFieldsSince(this.#unchecked, machine, state)
-    if (changed === null) return { state }
-    return { state, originRow: encodeOrigin(machine, this.#unchecked.durableState, changed) }
+    const newInitialState = addFieldsSince(this.#uncheckedOrigin, machine, state)
+    if (newInitialState === null) return { state }
+    return { state, originRow: encodeOrigin(machine, this.#uncheckedOrigin.durableState, newInitialState) }
   }
 
   /** Like `resume`, for a checkpoint of another version. Returns null if a migration has discarded it. */
   #migrate(machine: EntityMachine, checkpoint: Checkpoint, durableState: unknown): Start | null {
     const state = migrateCheckpoint(machine.definition, checkpoint, durableState)
     if (state === null) return null
-    const origin = this.#unchecked && migrateOrigin(machine.definition, this.#unchecked, checkpoint.schemaVersion)
+    const origin =
+      this.#uncheckedOrigin && migrateOrigin(machine.definition, this.#uncheckedOrigin, checkpoint.schemaVersion)
     // This also finds a change for which a migration is missing.
     if (origin !== undefined) addFieldsSince(origin, machine, state)
     const source = origin?.durableState ?? machine.state
