@@ -19,7 +19,7 @@ export default async function Layout({ children }: { children: ReactNode }) {
           </Link>
           {visitor && (
             <div className="row">
-              <Connection key={visitor.user} />
+              <Connection />
               <span>
                 <b>{nameOf(visitor.user)}</b> at {tenantOf(visitor.user)}
               </span>

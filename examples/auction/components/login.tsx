@@ -1,10 +1,8 @@
 'use client'
-import { useRouter } from 'next/navigation'
 import { type FormEvent, type ReactNode, useEffect, useState } from 'react'
 
-/** A form that sends its fields to a route of Better Auth, and then renders the site for the new visitor. */
+/** A form that sends its fields to a route of Better Auth, and then loads the site again. */
 export function LoginForm({ route, className, children }: { route: string; className: string; children: ReactNode }) {
-  const router = useRouter()
   const [problem, setProblem] = useState('')
   // Until the page is hydrated, the browser would submit the form by itself.
   const [isBusy, setBusy] = useState(true)
@@ -18,8 +16,8 @@ export function LoginForm({ route, className, children }: { route: string; class
     try {
       const response = await fetch(`/api/auth/${route}`, { method: 'POST', headers, body })
       if (!response.ok) return setProblem((await response.json()).message)
-      router.replace('/')
-      router.refresh()
+      // A new page has neither the socket nor the cached pages of the previous visitor.
+      location.assign('/')
     } catch {
       setProblem('The site cannot be reached. Please try again.')
     } finally {

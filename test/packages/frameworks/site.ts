@@ -53,7 +53,7 @@ export class Site {
     const page = await this.#browser.newPage({ baseURL: this.origin, viewport: { width: 1_180, height: 740 } })
     page.on('pageerror', (error) => this.pageErrors.push(error.message))
     page.on('console', (message) => {
-      if (message.type() === 'error') this.pageErrors.push(message.text())
+      if (message.type() === 'error') this.pageErrors.push(`${message.text()} at ${message.location().url}`)
     })
     await page.goto('/', { timeout: 120_000 })
     return page
