@@ -17,7 +17,7 @@ const schemas = { signals: { approve: z.boolean() }, published: { approval: Tool
 export const turn = workflow('turn', schemas, async (ctx, { user, messages }: TurnInput) => {
   const conversation = ctx.call(Conversation, user)
 
-  /** Shows the call to the user. The answer must name it, so a late or repeated one cannot approve another call. */
+  /** Waits for the staff's answer. It must name the call, so a late or repeated one cannot approve another call. */
   async function askApproval(call: ToolCall) {
     ctx.publish('approval', call)
     const isApproved = await ctx.waitForSignal('approve', { question: call.id, timeout: '1d' })

@@ -1,22 +1,22 @@
 // The agent as a deployed app: what browsers may call, and the page.
-import { defineApp, expose } from 'holdfast/app'
+import { defineApp, expose, type HttpAccess } from 'holdfast/app'
 import { Conversation, turn, verifyTurn } from './agent.js'
-import { authenticate, isDevelopment, logIn } from './login.js'
+import { authenticate, isDevelopment, isStaff, logIn } from './login.js'
 
 export { Conversation, turn, verifyTurn }
+
+/** A turn's id begins with its user, and even staff may not approve their own refunds. */
+const isOtherStaff = ({ caller, id }: HttpAccess) => isStaff(caller) && !id.startsWith(`${caller}/`)
 
 export default defineApp({
   authenticate,
   queryParameters: ['user'],
   expose: [
     expose(Conversation, { commands: ['say'], views: ['chat'], authorize: ({ caller, id }) => caller === id }),
-    expose(turn, {
-      operations: ['output'],
-      signals: ['approve'],
-      published: ['approval'],
-      // A turn is open only to its owner, whom the conversation names.
-      authorize: ({ caller }) => caller !== null,
-    }),
+    // A turn is open only to its owner, whom the conversation names.
+    expose(turn, { operations: ['output'], published: ['approval'], authorize: ({ caller }) => caller !== null }),
+    // A refund costs the shop money, so only its staff may approve one.
+    expose(turn, { signals: ['approve'], authorize: isOtherStaff, sharedWith: isOtherStaff }),
   ],
   assets: new URL('page', import.meta.url),
   fetch(request) {

@@ -9,6 +9,9 @@ export const isDevelopment = process.env.NODE_ENV === 'development'
 /** All guests are one tenant, so that together they cannot exceed one tenant's limit of model calls. */
 const guestName = (token: string) => `${hash('sha256', token).slice(0, 24)}@guests`
 
+/** No guest is staff. Until your own login names some, approve refunds in the console or with the CLI. */
+export const isStaff = (user: string | null) => user?.endsWith('@staff') === true
+
 export function authenticate({ url, headers }: Request): string | null {
   // While you develop, `?user=bob@acme` makes you Bob.
   if (isDevelopment) return new URL(url).searchParams.get('user') ?? 'ann@acme'

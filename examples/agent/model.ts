@@ -46,7 +46,7 @@ function scriptedReply(messages: readonly Message[]): Reply {
   }
   if (refund === undefined) {
     const size = (log.length / 1e6).toFixed(1)
-    const text = `I have read all ${size} MB of the delivery log, and its last line says: “${log.split('\n').at(-1)}” That is not your fault, so I would like to refund the lamp. May I?`
+    const text = `I have read all ${size} MB of the delivery log, and its last line says: “${log.split('\n').at(-1)}” That is not your fault, so I would like to refund the lamp. A colleague has to approve that.`
     return say(text, 'refund')
   }
   if (!refund.startsWith('Refunded')) return say('All right, I have not refunded anything. Ask again at any time.')

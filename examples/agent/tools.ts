@@ -1,4 +1,5 @@
-// The agent's tools. They stand in for a shop's own systems.
+// The agent's tools. They stand in for a shop's own systems. A visitor can talk the model into any input, so a real tool
+// must check that the order is that visitor's.
 import type { TaskContext } from 'holdfast/app'
 import { z } from 'zod'
 

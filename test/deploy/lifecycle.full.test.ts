@@ -442,7 +442,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       await machine.createProject(app, '--omit=dev')
       if (needsGrant) await grantAsAdvised(app)
       expect(await operator.run(deployCommand(app))).not.toContain('warning')
-      await expectToWork(await openPage(app))
+      await expectToWork(await openPage(app), operator)
     })
   })
 

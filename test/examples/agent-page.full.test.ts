@@ -109,7 +109,7 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     await page.click('#kill')
     await untilEvents(2)
     release()
-    await page.getByText('Allow refund(1042)?').waitFor()
+    await page.getByText('must approve refund(1042)').waitFor()
     await screenshot('agent')
     expect(events()).toEqual(['held in release 1', 'held in release 1'])
   })
@@ -138,7 +138,7 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     const replies = await page.locator('li.assistant').allTextContents()
     expect(replies).toEqual([
       expect.stringMatching(/^I am sorry to hear that\. Let me look up order 1042, .* to your door\.$/),
-      expect.stringMatching(/^I have read all 2\.0 MB of the delivery log, .* May I\?$/),
+      expect.stringMatching(/^I have read all 2\.0 MB of the delivery log, .* has to approve that\.$/),
       expect.stringMatching(/^Done\. The \$49 are on their way back to your card, .* for you\?$/),
     ])
     expect(await page.locator('li').count()).toBe(7)
@@ -152,7 +152,7 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     await page.fill('#text', 'Refund both')
     await page.click('#send')
     await page.click('#approve')
-    await page.getByText('Allow refund(8)?').waitFor()
+    await page.getByText('must approve refund(8)').waitFor()
     await page.hover('#approve')
     await page.mouse.down({ clickCount: 2 })
     await page.mouse.up({ clickCount: 2 })

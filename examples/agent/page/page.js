@@ -6,6 +6,8 @@ const { user } = await login.json()
 const $ = (id) => document.getElementById(id)
 const client = connect(`/${location.search}`, { timeout: '1m' })
 const conversation = client.entity('conversation', user)
+/** Under `npm start`, the page can play the staff too. A deployed agent ignores `?user=`, and would refuse the answer. */
+const staff = connect('/?user=sam@staff', { timeout: '1m' })
 
 let chat = { turns: [], runId: '' }
 /** The tool call for which the open turn wants an approval. */
@@ -54,7 +56,7 @@ function draw() {
   $('messages').replaceChildren(...items)
   $('hint').hidden = messages.length > 0
   $('approval').hidden = approval === null
-  $('question').textContent = approval && `Allow ${describe(approval)}?`
+  $('question').textContent = approval && `The staff must approve ${describe(approval)}.`
   $('send').disabled = chat.runId !== ''
   drawDraft()
 }
@@ -62,7 +64,7 @@ function draw() {
 function answer(click, isApproved) {
   // The next question can appear between the two clicks of a double click.
   if (click.detail > 1) return
-  client.getRun('turn', chat.runId).signal('approve', isApproved, { question: approval.id }).catch(showError)
+  staff.getRun('turn', chat.runId).signal('approve', isApproved, { question: approval.id }).catch(showError)
 }
 
 function showError({ message }) {
@@ -87,4 +89,5 @@ $('ask').onsubmit = (event) => {
 $('approve').onclick = (click) => answer(click, true)
 $('decline').onclick = (click) => answer(click, false)
 $('kill').onclick = () => fetch('/kill-host', { method: 'POST' })
-$('kill').hidden = !(await fetch('/kill-host')).ok
+const isDevelopment = (await fetch('/kill-host')).ok
+for (const id of ['kill', 'approve', 'decline']) $(id).hidden = !isDevelopment

@@ -1,14 +1,18 @@
 import type { Page } from 'playwright-core'
 import { expect } from 'vitest'
 import type { TemplateName } from '../../../cli/new/templates.js'
+import { Section } from './guides.js'
+import type { Terminal } from './terminal.js'
 
 interface TemplateVisit {
   /** Whether the app uses keys that the Compose file does not grant. */
   readonly needsGrant: boolean
-  readonly expectToWork: (page: Page) => Promise<void>
+  readonly expectToWork: (page: Page, operator: Terminal) => Promise<void>
 }
 
 const statusOf = (page: Page, path: string) => page.evaluate(async (url) => (await fetch(url)).status, path)
+const jsonAt = (page: Page, path: string) =>
+  page.evaluate(async (url) => (await fetch(url)).json() as Promise<Record<string, string>>, path)
 
 /** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `next`. */
 export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, TemplateVisit> = {
@@ -21,10 +25,17 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, Tem
   },
   agent: {
     needsGrant: false,
-    async expectToWork(page) {
+    async expectToWork(page, operator) {
       await page.click('#send')
-      await page.getByText('Allow refund(1042)?').waitFor()
-      await page.click('#approve')
+      await page.getByText('must approve refund(1042)').waitFor()
+      const user = await page.textContent('#status')
+      const { runId: RUN } = await jsonAt(page, `/conversation/${user}/chat`)
+      const steps = (CALL: string) => new Section('examples/agent/README.md', 'Things to try', { RUN: RUN!, CALL })
+      const { id } = JSON.parse(await operator.run(`${steps('').command('workflow query')} --json`))
+      const approve = async (path: string) => (await fetch(path, { method: 'POST', body: 'true' })).status
+      const path = `/-/runs/turn/${encodeURIComponent(RUN!)}/signals/approve?question=${id}&user=sam@staff`
+      expect(await page.evaluate(approve, path)).toBe(403)
+      await operator.run(steps(id).command('workflow signal'))
       await page.getByText('The $49 are on their way').first().waitFor()
       expect(await statusOf(page, '/conversation/bob/chat')).toBe(403)
     },
