@@ -2,6 +2,8 @@ import { type App, defineApp, exposeList, type HttpAccess } from 'holdfast/app'
 import { z } from 'zod'
 import { Auction, payment, tenantOf } from './auction.js'
 
+export { Auction, payment }
+
 const Word = z.string().max(200).toLowerCase()
 const authorize = ({ caller }: HttpAccess) => caller !== null
 const lists = [
@@ -23,4 +25,8 @@ export async function eraseUser(app: App, user: string) {
   await payments.delete()
 }
 
-export default defineApp({ expose: lists })
+export default defineApp({
+  // A real app would verify the token, and not take it for the name.
+  authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
+  expose: lists,
+})

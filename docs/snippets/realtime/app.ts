@@ -20,6 +20,7 @@ export const spell = fn('spell', { input: z.string().max(40) }, (ctx, word) => {
 })
 
 export default defineApp({
+  authenticate: () => null, // There is no login: everybody is an anonymous visitor.
   expose: [
     expose(Poll, { commands: ['vote'], views: ['votes'], authorize: 'everybody' }),
     expose(spell, { operations: ['start', 'result', 'output'], authorize: 'everybody' }),

@@ -1,6 +1,8 @@
 import { defineApp, expose } from 'holdfast/app'
 import { cart } from '../workflows/messages.js'
 
+export { cart }
+
 export default defineApp({
   // A real app would verify the token, and not take it for the name.
   authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
