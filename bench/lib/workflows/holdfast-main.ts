@@ -10,12 +10,8 @@ const [root, endpoints] = process.argv.slice(2) as [string, string]
 const build = new Build('driver', root)
 const [{ connect }, sdk] = await Promise.all([build.sdk(), build.app()])
 
-// 0.3.0 has other names for these two.
-const defineGraph: typeof sdk.graph = sdk.graph ?? sdk.workflow
-const defineWorkflow: typeof sdk.workflow = Reflect.get(sdk, 'durable') ?? sdk.workflow
-
 const increment = sdk.task('increment', { concurrency: 1_000 }, (_, count: number) => count + 1)
-const graph = defineGraph('graph', (w, steps: number) => {
+const graph = sdk.graph('graph', (w, steps: number) => {
   let count = w.run(increment, 0)
   for (let done = 1; done < steps; done++) count = w.run(increment, count)
   return count
@@ -34,17 +30,17 @@ serveDriver({
 
 function defineFunctions() {
   return {
-    inline: defineWorkflow('inline', async (ctx, steps: number) => {
+    inline: sdk.workflow('inline', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.step('increment', () => count + 1)
       return count
     }),
-    tasks: defineWorkflow('tasks', async (ctx, steps: number) => {
+    tasks: sdk.workflow('tasks', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.run(increment, count)
       return count
     }),
-    lastStepMs: defineWorkflow('timed', async (ctx, steps: number) => {
+    lastStepMs: sdk.workflow('timed', async (ctx, steps: number) => {
       const times: number[] = []
       while (times.length < steps) times.push(await ctx.step('now', () => performance.now()))
       const last = times.slice(-TIMED_STEPS)

@@ -53,7 +53,7 @@ export class Caller {
     return this.account(id).query('balance')
   }
 
-  /** Starts the workflow that project/app.js exports as `name`. */
+  /** Starts the workflow that the project exports as `name`. */
   start(name: string, id: string, input: unknown = id): Promise<Run> {
     return this.app.start(this.installation.definitions[name]!, input, { id })
   }

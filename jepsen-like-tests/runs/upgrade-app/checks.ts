@@ -28,7 +28,7 @@ export class Checks {
   }
 
   async forEach(callers: readonly Caller[], name: string, check: (caller: Caller) => Promise<unknown>): Promise<void> {
-    const describe = (caller: Caller) => `${name} in ${caller.name}, called by ${caller.installation.version}`
+    const describe = (caller: Caller) => `${name} in ${caller.name}, called by ${caller.installation.build.name}`
     await Promise.all(callers.map((caller) => this.run(describe(caller), () => check(caller))))
   }
 

@@ -75,7 +75,7 @@ export class Environment {
     return (await build.sdk()).connect({ endpoints, certs: join(certs, user), timeout: TIMEOUT_MS, ...login })
   }
 
-  async startMachine(installation: Installation, module = 'app.js'): Promise<Machine> {
+  async startMachine(installation: Installation): Promise<Machine> {
     const { folder } = this.#options
     const [port] = await freePorts(1)
     const args = [
@@ -84,15 +84,15 @@ export class Environment {
       ...['--timeout', `${TIMEOUT_MS}`],
     ]
     const [runner, host] = await Promise.all([
-      this.#start(`runner-${installation.version}`, args, this.#variables('host-runner')),
-      this.startHost(installation, module),
+      this.#start('runner', args, this.#variables('host-runner')),
+      this.#startHost(installation),
     ])
     return { runner, host, url: `http://127.0.0.1:${port}` }
   }
 
-  startHost({ folder, version }: Installation, module: string): Promise<Service> {
+  #startHost({ folder, entry }: Installation): Promise<Service> {
     const variables = { ...this.#variables('host-site'), API_KEY: SECRET }
-    return this.#start(`host-${version}`, [join(folder, 'host.js'), module], variables)
+    return this.#start('host', [join(folder, 'host.js'), entry], variables)
   }
 
   async #start(kind: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Service> {

@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs'
 import { cp, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { Entity, Workflow } from '../../../src/app/index.js'
+import type { Workflow } from '../../../src/app/index.js'
 import type { Table } from '../../../src/client/tables/index.js'
 import { type Build, THIS_BUILD } from '../../cluster/builds.js'
 
@@ -14,25 +13,24 @@ export interface Customer {
   readonly city: string
 }
 
-/** The exports of project/app.js. */
+/** The exports of the project's entry module. */
 export type Definitions = Readonly<Record<string, Workflow<unknown>>> & {
-  readonly Account: Entity
   readonly customers: Table<Customer, ['id'], { byEmail: { on: ['email']; unique: true }; byCity: { on: ['city'] } }>
 }
 
 /** A copy of the user's project, with one build of Holdfast installed in it. */
 export interface Installation {
   readonly build: Build
-  readonly version: string
+  /** The module that is deployed and hosted with this build. */
+  readonly entry: 'app.js' | 'next.js'
   readonly folder: string
   readonly definitions: Definitions
 }
 
-export async function install(build: Build, folder: string): Promise<Installation> {
+export async function install(build: Build, folder: string, entry: Installation['entry']): Promise<Installation> {
   await cp(PROJECT, folder, { recursive: true })
   await writeFile(join(folder, 'package.json'), JSON.stringify({ type: 'module' }))
   await mkdir(join(folder, 'node_modules'))
   await symlink(build.root, join(folder, 'node_modules/holdfast'))
-  const { version } = JSON.parse(readFileSync(join(build.root, 'package.json'), 'utf8'))
-  return { build, version, folder, definitions: await import(pathToFileURL(join(folder, 'app.js')).href) }
+  return { build, entry, folder, definitions: await import(pathToFileURL(join(folder, entry)).href) }
 }

@@ -33,6 +33,11 @@ async function deadLettersOf({ app }: Caller, id: string) {
   return (await collect(app.listDeadLetters('account'))).filter(({ from }) => from === id)
 }
 
+async function ticketsIn({ app }: Caller, queue: string): Promise<unknown[]> {
+  const { rows } = await app.index('ticket', 'byQueue').scanPage({ prefix: [queue] })
+  return rows.map(({ id }) => id)
+}
+
 /** A run whose task waits for a gate. All attempts must have one idempotency key. */
 function gatedRun(workflow: string, expected: unknown): OpenWork {
   return {
@@ -105,6 +110,14 @@ export const ENTITIES: Record<string, OpenWork> = {
     open: (caller, id) => Promise.all([1, 2, 3].map((amount) => caller.account(id).archive!(amount))),
     finish: ({ app }, id) =>
       becomes(() => app.entity('archive', id).query('statement'), { recent: [1, 3, 6], journal: '1;3;6;' }),
+  },
+  index: {
+    open: ({ app }, id) => Promise.all(['a', 'b'].map((name) => app.entity('ticket', `${id}-${name}`).move!(id))),
+    async finish(caller, id) {
+      await becomes(() => ticketsIn(caller, id), [`${id}-a`, `${id}-b`])
+      await caller.app.entity('ticket', `${id}-a`).move!('done')
+      await becomes(() => ticketsIn(caller, id), [`${id}-b`])
+    },
   },
   poison: {
     async open(caller, id) {
@@ -218,6 +231,28 @@ export const RUNS: Record<string, OpenWork> = {
       await run.signal('paid')
       await expectResult(run, '2000000 passed')
       assert.equal(await caller.balance(id), 1)
+    },
+  },
+  update: {
+    async open(caller, id) {
+      const run = await caller.app.start('basket', undefined, { id, labels: { customer: id } })
+      await run.update('add', 'tea')
+    },
+    async finish(caller, id) {
+      const labelled = await collect(caller.app.listRuns({ workflow: 'basket', labels: { customer: id } }))
+      assert.equal(labelled.length, 1)
+      const run = caller.app.getRun('basket', id)
+      assert.equal(await run.update('add', 'jam'), 2)
+      await expectResult(run, ['tea', 'jam'])
+    },
+  },
+  // One run holds the limit's only permit, and the other waits for it.
+  limit: {
+    open: (caller, id) => Promise.all(['a', 'b'].map((name) => caller.start('exclusive', `${id}-${name}`))),
+    async finish(caller, id) {
+      const runs = ['a', 'b'].map((name) => caller.run('exclusive', `${id}-${name}`))
+      for (const run of runs) await run.signal('release', 'released')
+      for (const run of runs) await expectResult(run, 'released')
     },
   },
   functions: {

@@ -8,12 +8,11 @@ import { type Build, THIS_BUILD } from '../../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../../cluster/health.js'
 import { NodeProcess, ProcessCluster, runCli, waitUntil } from '../../cluster/processes.js'
 import type { Scope } from '../../runner/command.js'
-import { APPS, becomes, Caller } from './caller.js'
+import { APPS, Caller } from './caller.js'
 import { Checks } from './checks.js'
 import { Environment, type Machine, SECRET, stopMachine } from './environment.js'
 import { checkHttp, checkSocket } from './gateway.js'
 import { type Installation, install } from './installation.js'
-import { checkRefused, checkUntouched, readRunLogs } from './old-runs.js'
 import { ENTITIES, RUNS } from './open-work.js'
 import {
   checkBucket,
@@ -25,7 +24,6 @@ import {
   writeBucket,
   writeRows,
 } from './stored-data.js'
-import { checkStrayHost } from './stray-host.js'
 import { Traffic } from './traffic.js'
 
 const AS_CI = { user: 'user-ci' }
@@ -51,8 +49,8 @@ export async function runAppUpgrade(options: Options): Promise<string[]> {
     onCreated: (created) => scope.defer('nodes', () => created.stop()),
   })
   const installations = {
-    old: await install(oldBuild, join(folder, 'old')),
-    new: await install(THIS_BUILD, join(folder, 'new')),
+    old: await install(oldBuild, join(folder, 'old'), 'app.js'),
+    new: await install(THIS_BUILD, join(folder, 'new'), 'next.js'),
   }
   const violations = await new AppUpgrade({ ...options, ...installations, folder, cluster }).run()
   hasPassed = violations.length === 0
@@ -86,14 +84,12 @@ class AppUpgrade {
     const oldMachine = await this.#installOldRelease()
     await this.#writeWithOldRelease()
     await this.#upgradeNodes()
-    await this.#expectRefusalsBesideOldHosts(oldMachine)
+    for (const caller of this.#oldCallers) await caller.close()
     await stopMachine(oldMachine)
     await this.#upgradeApps()
     await this.#stopNodes()
     await this.#restoreOldBackup()
     await this.#restoreExtendedBackup()
-    this.#checks.begin('starting an old host beside a new one')
-    await this.#checks.run('the old host', () => checkStrayHost(this.#setup.oldBuild))
     this.#checks.begin('done')
     return this.#checks.violations
   }
@@ -156,62 +152,23 @@ class AppUpgrade {
     })
   }
 
-  async #expectRefusalsBesideOldHosts({ url }: Machine): Promise<void> {
-    const { new: current } = this.#setup
-    const environment = this.#environment
-    const checks = this.#checks
-    checks.begin('using the new release too early')
-    const callers = await Caller.ofApps(environment, current)
-    const advice = /stop all of the app's older hosts/
-    await Promise.all([
-      checks.forEach(callers, 'a call', (caller) => assert.rejects(caller.deposit('a', 1, { timeout: '5s' }), advice)),
-      checks.run('a host', () => assert.rejects(environment.startHost(current, 'next.js'), advice)),
-      checks.run('a page', () => assert.rejects(checkSocket(url, current.build), /the server's release/)),
-      checks.run('a deploy', () => assert.rejects(this.#deployNextRelease(environment), /upgrade the runners/)),
-    ])
-    for (const caller of callers) await caller.close()
-  }
-
   async #upgradeApps(): Promise<void> {
     const { new: current, folder } = this.#setup
     const environment = this.#environment
     const checks = this.#checks
     checks.begin('upgrading the apps, and extending the backup')
-    const oldRuns = await readRunLogs(this.#root)
-    await this.#withNewMachine(environment, async (callers, machine) => {
-      await this.#replaceOldRelease(environment)
-      await this.#expectOldReleaseRefused(machine)
-      await environment.cli(current, ['node', 'finalize-upgrade'])
-      await checks.work('open', RUNS, callers, 'new')
-      await checks.run('an incremental backup', async () => {
-        assert.match(await environment.cli(current, ['backup', 'create', this.#backups], AS_SAVER), /incremental/)
-        await runCli(['backup', 'verify', this.#backups])
-      })
-      await checks.work('finish', RUNS, callers, 'new')
-    })
-    await checks.run('the rows of old runs', () => checkUntouched(this.#root, oldRuns))
-    await writeFile(join(folder, 'shop.log'), await environment.cli(current, ['logs', 'shop', '--tail', '2000']))
-  }
-
-  async #replaceOldRelease(environment: Environment): Promise<void> {
-    const readStatus = () =>
-      environment.cli(this.#setup.new, ['app', 'status', 'shop', '--json']).catch(({ stdout }) => stdout)
-    await this.#checks.run('the status of the old release', () =>
-      becomes(async () => /built for Holdfast .*deploy it again/.test(await readStatus()), true),
-    )
+    const machine = await environment.startMachine(current)
     await this.#deployNextRelease(environment)
-  }
-
-  async #expectOldReleaseRefused({ url }: Machine): Promise<void> {
-    const { old, new: current } = this.#setup
-    const checks = this.#checks
-    const rollBack = () => this.#environment.cli(current, ['rollback', 'shop', '--drop', 'archive'], AS_CI)
-    await checks.forEach(this.#oldCallers, 'a call', (caller) =>
-      assert.rejects(caller.deposit('a', 1), /upgrade this process/),
-    )
-    await checks.run('an old page', () => assert.rejects(checkSocket(url, old.build), /reload the page/))
-    await checks.run('a rollback', () => assert.rejects(rollBack, /deploy it again/))
-    for (const caller of this.#oldCallers) await caller.close()
+    await environment.cli(current, ['node', 'finalize-upgrade'])
+    const callers = await Caller.ofApps(environment, current)
+    await checks.work('open', RUNS, callers, 'new')
+    await checks.run('an incremental backup', async () => {
+      assert.match(await environment.cli(current, ['backup', 'create', this.#backups], AS_SAVER), /incremental/)
+      await runCli(['backup', 'verify', this.#backups])
+    })
+    for (const caller of callers) await caller.close()
+    await this.#finishWork(environment, machine, ['old', 'new'])
+    await writeFile(join(folder, 'shop.log'), await environment.cli(current, ['logs', 'shop', '--tail', '2000']))
   }
 
   async #stopNodes(): Promise<void> {
@@ -226,37 +183,33 @@ class AppUpgrade {
 
   async #restoreOldBackup(): Promise<void> {
     this.#checks.begin('restoring the backup of the old release')
-    await this.#withRestored(`${this.#backups}-old`, (environment) => this.#replaceOldRelease(environment))
+    const { cluster, environment, machine } = await this.#startRestored(`${this.#backups}-old`)
+    await this.#deployNextRelease(environment)
+    await this.#finishWork(environment, machine, ['old'])
+    await cluster.stop()
   }
 
   async #restoreExtendedBackup(): Promise<void> {
     this.#checks.begin('restoring the backup that the new release has extended')
-    await this.#withRestored(this.#backups, (_, callers) => this.#checks.work('finish', RUNS, callers, 'new'))
-  }
-
-  /** Restores a backup to one node, resumes its apps, and checks them after `use`. */
-  async #withRestored(
-    location: string,
-    use: (environment: Environment, callers: Caller[]) => Promise<void>,
-  ): Promise<void> {
-    const name = `restored-${basename(location)}`
-    const cluster = await this.#restore(location, name)
-    const environment = this.#environmentOf(name, cluster)
-    await this.#withNewMachine(environment, (callers) => use(environment, callers))
+    const { cluster, environment, machine } = await this.#startRestored(this.#backups)
+    await this.#finishWork(environment, machine, ['old', 'new'])
     await cluster.stop()
   }
 
-  /** Runs the apps on the new release. After `use`, it checks all that the old release has left. */
-  async #withNewMachine(
-    environment: Environment,
-    use: (callers: Caller[], machine: Machine) => Promise<void>,
-  ): Promise<void> {
+  /** Restores a backup to one node, and resumes its apps on the new release. */
+  async #startRestored(location: string) {
+    const name = `restored-${basename(location)}`
+    const cluster = await this.#restore(location, name)
+    const environment = this.#environmentOf(name, cluster)
     for (const app of APPS) await environment.cli(this.#setup.new, ['app', 'resume', app, '--yes'])
-    const machine = await environment.startMachine(this.#setup.new, 'next.js')
+    return { cluster, environment, machine: await environment.startMachine(this.#setup.new) }
+  }
+
+  /** Finishes the open work with the new release, checks all that the old one has stored, and stops the machine. */
+  async #finishWork(environment: Environment, machine: Machine, batchesOfRuns: readonly string[]): Promise<void> {
     const callers = await Caller.ofApps(environment, this.#setup.new)
-    await use(callers, machine)
     await this.#checks.work('finish', ENTITIES, callers, 'old')
-    await this.#checks.forEach(callers, 'old runs', (caller) => checkRefused(caller, 'old'))
+    for (const batch of batchesOfRuns) await this.#checks.work('finish', RUNS, callers, batch)
     await this.#checkEverythingElse(environment, callers, machine)
     for (const caller of callers) await caller.close()
     await stopMachine(machine)

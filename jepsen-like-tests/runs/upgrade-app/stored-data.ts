@@ -17,7 +17,6 @@ const ROLES = {
   shop: ['host:shop', ...DATA],
   site: ['host:site', ...DATA],
   backend: ['call:shop/*', 'view:shop/*', 'repair:shop/*', ...DATA],
-  anonymous: ['call:shop/account', 'view:shop/account'],
 }
 
 export async function createUsers({ auth }: Holdfast): Promise<void> {

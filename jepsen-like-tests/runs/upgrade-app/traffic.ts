@@ -22,7 +22,7 @@ export class Traffic {
 
   constructor(caller: Caller) {
     this.caller = caller
-    this.#prefix = `traffic-${caller.name}-${caller.installation.version}`
+    this.#prefix = `traffic-${caller.name}`
     this.#accounts = Array.from({ length: ACCOUNTS }, (_, index) => `${this.#prefix}-${index}`)
     this.#loops.start(1, (_, round) => this.#runRound(round).catch((error) => this.#fail(error)))
     this.#watching = this.#watch().catch((error) => this.#fail(error))

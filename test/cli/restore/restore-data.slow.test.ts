@@ -10,7 +10,7 @@ import { CliHarness } from '../harness.js'
 import { type RunningShop, startShop } from './shop.js'
 import { addTenant, Cart, deleteTenant, intact, readTenant, userOf, users } from './tenants.js'
 
-const OLD_BACKUP = 'test/cli/restore/backup-0.3.0'
+const OLD_BACKUP = 'test/cli/restore/backup-0.4.0'
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-restore-'))
 const location = join(folder, 'backups')
 let shop: RunningShop
@@ -73,7 +73,7 @@ describe('the runbook', () => {
   })
 })
 
-it('restores from a backup of Holdfast 0.3.0', async () => {
+it('restores from a backup of Holdfast 0.4.0', async () => {
   expect(await shop.holdfast(`backup restore-data ${OLD_BACKUP} ${selectorsOf('old')}`)).toMatchObject({ exit: 0 })
   expect(await readTenant(shop, 'old')).toEqual(intact('old'))
 })

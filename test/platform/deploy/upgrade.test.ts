@@ -1,4 +1,4 @@
-// What deploys do during and after an upgrade from 0.3.0. `npm run jepsen -- upgrade-app` runs the real release.
+// How deploys refuse runners and releases of a version that is no longer supported.
 import { expect, it } from 'vitest'
 import * as appSdk from '../../../src/app/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'

@@ -7,7 +7,7 @@ import { idleTraffic, startNodes, upTo } from './fleets.js'
 const NODES = 12
 const RANGES = upTo(NODES + 1).map((at) => META_RANGE + at)
 
-/** Makes nodes send heartbeats to all their peers, as those of release 0.3 do. */
+/** Makes nodes send heartbeats to all their peers, as if their configurations were outdated. */
 function forceFullMesh(nodes: number): void {
   const { rebuild } = Neighbours.prototype
   const forced = new Set<Neighbours>()

@@ -82,7 +82,7 @@ it('a patched Buffer stays a Buffer', () => {
   expect(applyEdit(Buffer.from('h'), ['s', 1, 0, Buffer.from('i')])).toStrictEqual(Buffer.from('hi'))
 })
 
-it('bytes that 0.3.0 has stored are a Uint8Array', () => {
+it('bytes that are stored without a class are a Uint8Array', () => {
   expect(decodeValue(Buffer.from('c4026869', 'hex'), 'msgpack')).toStrictEqual(Uint8Array.of(104, 105))
 })
 

@@ -64,7 +64,7 @@ async function pauseByHand(hosting: Hosting): Promise<Site> {
 const WAYS: [way: string, reason: string, make: (hosting: Hosting) => Promise<Site>][] = [
   ['a copy of all rows', 'copy', copyRows],
   ['a restore', 'copy', restoreBackup],
-  ['a copy of 0.3.0, which has no home', 'unrecorded', (hosting) => copyRows(hosting, [deployKeys.home(APP)])],
+  ['a copy without its home row', 'unrecorded', (hosting) => copyRows(hosting, [deployKeys.home(APP)])],
   ['a partial copy', 'unrecorded', (hosting) => copyRows(hosting, [deployKeys.home(APP), keys.apps(APP)])],
   ['a lost majority', 'recovery', recoverQuorum],
   ['a pause and a restart', 'operator', pauseByHand],
