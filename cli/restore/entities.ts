@@ -1,6 +1,13 @@
 import { Option } from 'commander'
 import type { App } from '../../src/app/index.js'
-import { type EntityKey, type EntityTypeRow, entityName, keys, type RowKey } from '../../src/app/model/entity/rows.js'
+import {
+  type EntityKey,
+  type EntityTypeRow,
+  entityName,
+  keys,
+  parseLogKey,
+  type RowKey,
+} from '../../src/app/model/entity/rows.js'
 import { decode } from '../../src/app/model/entity/values.js'
 import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
@@ -80,7 +87,7 @@ export async function* entityItems(
 async function* idsIn(extract: BackupExtract, span: KeySpan): AsyncGenerator<string> {
   let previous: string | null = null
   for await (const { key } of extract.scan(span)) {
-    const id = (decodeKey(key) as RowKey)[1] as string
+    const { id } = parseLogKey(decodeKey(key))
     if (id !== previous) yield id
     previous = id
   }

@@ -72,3 +72,36 @@ export function appOfSpecKey(key: string): string | null {
   // An app's name is ASCII, and is encoded between a type byte and a terminator.
   return key.slice(SPEC_PREFIX.length + 1, -1)
 }
+
+/** A key as a scan or a watch returns it. The parsers expect a tuple that the matching builder has made. */
+export type ScannedKey = Key | string | object
+
+/** Parses a key of `appKeys.apps`. */
+export function parseAppKey(key: ScannedKey): { app: string } {
+  const [, app] = key as [unknown, string]
+  return { app }
+}
+
+/** Parses a key under `deployKeys.state`. */
+export function parseStateKey(key: ScannedKey): { row: 'home' | 'spec' | 'plan' | 'wake'; app: string } {
+  const [, , row, app] = key as [unknown, 'state', 'home' | 'spec' | 'plan' | 'wake', string]
+  return { row, app }
+}
+
+/** Parses a key of `deployKeys.release`. */
+export function parseReleaseKey(key: ScannedKey): { release: number } {
+  const [, , , release] = key as [unknown, 'releases', string, number]
+  return { release }
+}
+
+/** Parses a key of `deployKeys.code`, `chunkList` or `chunk`. Only that of a chunk has a hash. */
+export function parseCodeKey(key: ScannedKey): { release: number; hash: string | undefined } {
+  const [[, , , release, hash]] = key as [[string, '$code', string, number, string?]]
+  return { release, hash }
+}
+
+/** Parses a key of `deployKeys.runner`. */
+export function parseRunnerKey(key: ScannedKey): { name: string } {
+  const [, , name] = key as [unknown, 'members', string]
+  return { name }
+}

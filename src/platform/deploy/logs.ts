@@ -49,6 +49,10 @@ type BatchKey = [group: unknown, tag: 'batches', timeMs: number, id: string, byt
 const batchKey = (app: string, ...rest: (string | number)[]) => [...deployKeys.logs(app), 'batches', ...rest]
 const sizeKey = (app: string) => [...deployKeys.logs(app), 'bytes']
 
+function parseBatchKey([, , timeMs, , bytes]: BatchKey): { timeMs: number; bytes: number } {
+  return { timeMs, bytes }
+}
+
 export function sizeOfLine({ text, run = '', task = '', root = '' }: LogLine): number {
   return LINE_OVERHEAD_BYTES + Buffer.byteLength(text) + Buffer.byteLength(run + task + root)
 }
@@ -79,7 +83,7 @@ export async function trimLogs(db: Holdfast, app: string, nowMs: number, retenti
   }
   try {
     for await (const { key, version } of db.scan({ prefix: batchKey(app), keysOnly: true })) {
-      const [, , timeMs, , bytes] = key as BatchKey
+      const { timeMs, bytes } = parseBatchKey(key as BatchKey)
       if (excess <= 0 && timeMs >= nowMs - retention.ageMs) break
       excess -= bytes
       freed += bytes

@@ -8,7 +8,7 @@
  */
 
 import type { RowKey } from '../../app/model/entity/rows.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, parseCodeKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { corruptRelease } from './file-index.js'
 import { readSpec } from './spec.js'
@@ -107,7 +107,7 @@ export async function sweepReleaseData(store: AppStore): Promise<void> {
   const garbage: RowKey[] = []
   const flush = () => Promise.all(garbage.splice(0).map((key) => db.delete(key)))
   for await (const { key } of db.scan({ ...span, keysOnly: true })) {
-    const [[, , , release, hash]] = key as [[string, string, string, number, string?]]
+    const { release, hash } = parseCodeKey(key)
     const isUsed = hash === undefined ? history.includes(release) : used.has(`${release} ${hash}`)
     if (!isUsed) garbage.push(key as RowKey)
     if (garbage.length === BATCH_CHUNKS) await flush()

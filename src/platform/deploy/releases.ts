@@ -1,9 +1,8 @@
 /** Stores, lists and deletes the releases of an app. */
 
-import type { RowKey } from '../../app/model/entity/rows.js'
 import { readEntityTypes } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns } from '../../app/runtime/storage/inspect/runs.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, parseReleaseKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -99,7 +98,7 @@ export function noSuchRelease(app: string, release: number): HoldfastError {
 async function readReleaseRows({ db, app }: AppStore) {
   const rows = []
   for await (const { key, value, version } of db.scan<ReleaseRow>({ prefix: deployKeys.release(app) }))
-    rows.push({ ...value, release: (key as RowKey).at(-1) as number, createdAt: versionMs(version as Version) })
+    rows.push({ ...value, release: parseReleaseKey(key).release, createdAt: versionMs(version as Version) })
   return rows.reverse()
 }
 

@@ -1,10 +1,9 @@
 /** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
 
-import type { RowKey } from '../../app/model/entity/rows.js'
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { readApps } from '../../app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../client/types.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, parseRunnerKey } from '../../common/base/app-keys.js'
 import { COPY_VERSION } from '../../common/base/brand.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -34,7 +33,7 @@ export async function readRunners(db: Holdfast, nowMs: number): Promise<RunnerIn
 export async function readRunnerRows(db: Holdfast): Promise<Map<string, RunnerRow>> {
   const rows = new Map<string, RunnerRow>()
   for await (const { key, value } of db.scan<RunnerRow>({ prefix: deployKeys.runner() }))
-    rows.set((key as RowKey).at(-1) as string, value)
+    rows.set(parseRunnerKey(key).name, value)
   return rows
 }
 

@@ -1,7 +1,7 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
 import type { Entry, Holdfast } from '../../client/types.js'
-import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
+import { deployKeys, type HomeRow, parseStateKey } from '../../common/base/app-keys.js'
 import { applyRollback } from '../deploy/failure.js'
 import { withoutInheritedSecrets } from '../deploy/inherited-secrets.js'
 import { openChunks, readCode } from '../deploy/release-data.js'
@@ -28,7 +28,7 @@ export class AppState {
   }
 
   apply({ key, value, version }: { key: RowKey | Entry['key']; value: unknown; version: number }): void {
-    const row = (key as RowKey).at(-2) as keyof AppState['versions']
+    const { row } = parseStateKey(key)
     if (!(version > this.versions[row])) return
     this.versions[row] = version
     if (row === 'spec') this.#storedSpec = { ...EMPTY_SPEC, ...(value as AppSpec) }

@@ -5,7 +5,16 @@
 
 import type { IndexCatalog } from '../../app/model/entity/indexes/catalog.js'
 import { hasIndexWork } from '../../app/model/entity/indexes/progress.js'
-import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../app/model/entity/rows.js'
+import {
+  keys,
+  parseBusyKey,
+  parseRetentionKey,
+  parseStatusKey,
+  parseTimerKey,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+} from '../../app/model/entity/rows.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
 import type { Registry } from '../../app/runtime/routing/registry.js'
@@ -90,11 +99,11 @@ export class DueReader {
     const known = this.#shards.get(shard.join())
     if (known?.stamp === stamp) return known
     const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
-    const expiring = [keys.index(shard, 'retention'), ...finished.map((status) => keys.index(shard, 'status', status))]
-    const [timer, isBusy, ...oldest] = await Promise.all([
-      this.#first(keys.index(shard, 'timers')),
+    const [timer, isBusy, expiring, ...ended] = await Promise.all([
+      this.#first(keys.index(shard, 'timers'), parseTimerKey),
       this.#hasTasks(shard, record),
-      ...expiring.map((prefix) => this.#first(prefix)),
+      this.#first(keys.index(shard, 'retention'), parseRetentionKey),
+      ...finished.map((status) => this.#first(keys.index(shard, 'status', status), parseStatusKey)),
     ])
     const due = earliest(
       isBusy ? { atMs: 0, reason: `the tasks of the workflow ${type}` } : NOTHING_DUE,
@@ -103,26 +112,28 @@ export class DueReader {
         : NOTHING_DUE,
       timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
     )
-    const work = { stamp, due, oldestMs: Math.min(...oldest.flatMap((entry) => (entry ? [entry[0] as number] : []))) }
+    const oldestMs = Math.min(...[expiring, ...ended].flatMap((entry) => entry?.ms ?? []))
+    const work = { stamp, due, oldestMs }
     this.#shards.set(shard.join(), work)
     return work
   }
 
   async #hasTasks(shard: ShardKey, { counts, bufferedEntries = [] }: ShardRecord): Promise<boolean> {
     if (bufferedEntries.some(([index]) => index === 'busy')) return true
-    return counts !== undefined && (await this.#first(keys.index(shard, 'busy'))) !== null
+    return counts !== undefined && (await this.#first(keys.index(shard, 'busy'), parseBusyKey)) !== null
   }
 
-  /** Returns what follows the prefix in the first key that has it. */
-  async #first(prefix: RowKey): Promise<RowKey | null> {
-    for await (const { key } of this.#db.scan({ prefix, limit: 1, keysOnly: true }))
-      return (key as RowKey).slice(prefix.length)
+  /** Parses the first key that has the prefix. */
+  async #first<T>(prefix: RowKey, parse: (key: RowKey) => T): Promise<T | null> {
+    for await (const { key } of this.#db.scan({ prefix, limit: 1, keysOnly: true })) return parse(key as RowKey)
     return null
   }
 }
 
-function dueOfTimerEntry([ms, id]: RowKey, { type, category }: Pick<ManifestType, 'type' | 'category'>): Due {
-  const atMs = ms as number
+function dueOfTimerEntry(
+  { ms: atMs, id }: { ms: number; id: string },
+  { type, category }: Pick<ManifestType, 'type' | 'category'>,
+): Due {
   if (category === 'scheduler') return { atMs, reason: 'a schedule' }
   return { atMs, reason: `${atMs === 0 ? 'the callers who are present in' : 'a timer or message of'} ${type}/${id}` }
 }

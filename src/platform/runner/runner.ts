@@ -4,7 +4,7 @@ import type { RowKey } from '../../app/model/entity/rows.js'
 import { coalesced, every } from '../../app/runtime/base/timing.js'
 import { Waker } from '../../app/runtime/routing/waker.js'
 import { onAbort } from '../../common/base/abort.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, parseStateKey } from '../../common/base/app-keys.js'
 import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { AppState } from './app-state.js'
 import { Membership } from './membership.js'
@@ -147,8 +147,7 @@ class RunnerImpl implements Runner, ScalerServices {
     while (!signal.aborted) {
       try {
         for await (const { changes } of this.ports.db.watch({ ...range, from: { snapshot: true }, signal }))
-          for (const change of changes)
-            if (!change.deleted) this.#stateOf((change.key as RowKey)[3] as string).apply(change)
+          for (const change of changes) if (!change.deleted) this.#stateOf(parseStateKey(change.key).app).apply(change)
       } catch (error) {
         this.onError(error)
         await this.#waitUntil(() => signal.aborted, TICK_MS)

@@ -58,7 +58,7 @@
  * The tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
  */
 
-import { APP_KEY_TAG, appKeys } from '../../../common/base/app-keys.js'
+import { APP_KEY_TAG, appKeys, type ScannedKey } from '../../../common/base/app-keys.js'
 import { utf8FromText } from '../../../common/base/text.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
 import type { Backfill, Field } from './fields.js'
@@ -329,7 +329,7 @@ export type ShardIndex =
   | 'failedCommits'
   | 'rows'
 
-/** Builds the keys that are listed at the top of this file. */
+/** Builds the keys that are listed at the top of this file. The functions after it parse them. */
 export const keys = {
   shardRecord: (shard: ShardKey): RowKey => [[APP_KEY_TAG, ...shard]],
   /** The key of the entity's `Suspension`, and the prefix of its log. */
@@ -360,6 +360,95 @@ export const keys = {
 /** The shard that a row belongs to. For a row of the app as a whole, the result has no entity type or number. */
 export function shardOfRow(key: RowKey): ShardKey {
   return (key[0] as RowKey).slice(1) as unknown as ShardKey
+}
+
+/** Returns the index that a row of a shard belongs to, or null for the shard's record and the rows of its logs. */
+export function indexOfRow(key: ScannedKey): ShardIndex | null {
+  const [, element] = key as [unknown, (string | [ShardIndex])?]
+  return Array.isArray(element) ? element[0] : null
+}
+
+export interface LogKey {
+  readonly id: string
+  readonly rowType: 'suspension' | 'commit' | 'snapshot'
+  /** It is NaN for a suspension, which belongs to no commit. */
+  readonly revision: number
+}
+
+/** Parses a key of `keys.entity`, `keys.commit` or `keys.snapshot`. */
+export function parseLogKey(key: ScannedKey): LogKey {
+  const [, id, negatedRevision, suffix] = key as [unknown, string, number?, 'state'?]
+  if (negatedRevision === undefined) return { id, rowType: 'suspension', revision: Number.NaN }
+  return { id, rowType: suffix === undefined ? 'commit' : 'snapshot', revision: -negatedRevision }
+}
+
+/** Parses a key of an index that is sorted by entity id, such as `all`, `suspended`, `failures` or `deadLetters`. */
+export function parseIdIndexKey(key: ScannedKey): { id: string } {
+  const [id] = elementsInIndex<[string]>(key)
+  return { id }
+}
+
+export function parseTimerKey(key: ScannedKey): { ms: number; id: string } {
+  const [ms, id] = elementsInIndex<[number, string]>(key)
+  return { ms, id }
+}
+
+/** Says what expires at `ms`. The `id` of a tombstone is hashed. */
+export type RetentionEntry =
+  | { readonly kind: 'log' | 'tombstone'; readonly ms: number; readonly id: string }
+  | { readonly kind: 'idempotencyRecord'; readonly ms: number; readonly id: string; readonly callId: string }
+
+export function parseRetentionKey(key: ScannedKey): RetentionEntry {
+  const [ms, id, callId] = elementsInIndex<[number, string, (string | null)?]>(key)
+  if (callId === undefined) return { kind: 'log', ms, id }
+  if (callId === null) return { kind: 'tombstone', ms, id }
+  return { kind: 'idempotencyRecord', ms, id, callId }
+}
+
+export function parseTombstoneKey(key: ScannedKey): { hashedId: string; ms: number } {
+  const [hashedId, ms] = elementsInIndex<[string, number]>(key)
+  return { hashedId, ms }
+}
+
+export function parseIdempotencyRecordKey(key: ScannedKey): { id: string; callId: string } {
+  const [id, callId] = elementsInIndex<[string, string]>(key)
+  return { id, callId }
+}
+
+export function parseStatusKey(key: ScannedKey): { status: string; ms: number; id: string } {
+  const [status, ms, id] = elementsInIndex<[string, number, string]>(key)
+  return { status, ms, id }
+}
+
+export function parseBusyKey(key: ScannedKey): { fairnessKey: string; id: string } {
+  const [fairnessKey, id] = elementsInIndex<[string, string]>(key)
+  return { fairnessKey, id }
+}
+
+export function parseDescendantKey(key: ScannedKey): { root: string; id: string } {
+  const [root, id] = elementsInIndex<[string, string]>(key)
+  return { root, id }
+}
+
+export function parseFailedCommitKey(key: ScannedKey): { id: string; revision: number; isSnapshot: boolean } {
+  const [id, revision, suffix] = elementsInIndex<[string, number, 'state'?]>(key)
+  return { id, revision, isSnapshot: suffix === 'state' }
+}
+
+/** Returns what follows the name of the index in a key of `keys.index`. */
+export function elementsInIndex<Elements extends readonly unknown[] = TupleElement[]>(key: ScannedKey): Elements {
+  return (key as RowKey).slice(2) as unknown as Elements
+}
+
+/** Parses a key of `keys.hosts`, `keys.entityTypes` or another table of the registry. */
+export function parseRegistryKey(key: ScannedKey): { table: string; name: string } {
+  const [, table, name] = key as [unknown, string, string]
+  return { table, name }
+}
+
+export function parseBlockingHandlerKey(key: ScannedKey): { type: string; handler: string } {
+  const [, , type, handler] = key as [unknown, 'blockingHandlers', string, string]
+  return { type, handler }
 }
 
 /** Returns `type/id`, the name of an entity in messages and logs. */

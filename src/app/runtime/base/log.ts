@@ -23,6 +23,7 @@ import {
   entityName,
   keys,
   type PendingMessage,
+  parseLogKey,
   type RowKey,
   type Snapshot,
   type Suspension,
@@ -184,10 +185,6 @@ export function trimmedError(
 }
 
 export function logRowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
-  return { rowType: rowTypeOf(key), revision: -(key[2] as number), bytes, version }
-}
-
-export function rowTypeOf({ length }: RowKey): LogRow['rowType'] {
-  if (length === 2) return 'suspension'
-  return length === 3 ? 'commit' : 'snapshot'
+  const { rowType, revision } = parseLogKey(key)
+  return { rowType, revision, bytes, version }
 }

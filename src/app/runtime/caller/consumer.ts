@@ -4,7 +4,7 @@ import { partitionCommands, partitionId, partitionOf } from '../../model/consume
 import type { ConsumerHandle, ConsumerStatus } from '../../model/consumer/types.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import { elementsInIndex, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
 import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { deleteConsumer } from '../storage/consumers/deletion.js'
 import { readConsumer } from '../storage/inspect/consumers.js'
@@ -34,7 +34,7 @@ export class ConsumerClient implements ConsumerHandle {
     expectArgument('the prefix', prefix, 'an array')
     for (const shard of shardsOf(await this.#registration())) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
-        yield { partition: shard[2], key: (key as RowKey).slice(2), value }
+        yield { partition: shard[2], key: elementsInIndex(key), value }
       }
     }
   }

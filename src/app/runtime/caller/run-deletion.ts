@@ -9,7 +9,7 @@ import type { StoredCommit } from '../../model/entity/commit.js'
 import type { LogTail } from '../../model/entity/log-tail.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { type EntityKey, entityName, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import { type EntityKey, entityName, keys, parseDescendantKey, shardNumber } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { CHILD_ID_PREFIX } from '../../model/workflow/graphs/graph.js'
@@ -118,7 +118,7 @@ class TreeDeletion {
       const records = await readShardRecords(db, workflow)
       for (const shard of shardsOf(workflow).filter(([, , number]) => records[number]?.counts !== undefined)) {
         for await (const { key } of db.scan({ prefix: keys.index(shard, 'descendants', root), keysOnly: true }))
-          yield { shard, id: (key as RowKey).at(-1) as string }
+          yield { shard, id: parseDescendantKey(key).id }
       }
     }
   }

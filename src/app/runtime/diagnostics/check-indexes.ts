@@ -8,7 +8,7 @@ import { isEqualValue } from '../../model/entity/equality.js'
 import { type IndexCatalog, isCurrentIndex, type RegisteredIndex } from '../../model/entity/indexes/catalog.js'
 import { type Entries, EntryCache, NO_ENTRIES } from '../../model/entity/indexes/entries.js'
 import { type IndexProgress, maintainedIds } from '../../model/entity/indexes/progress.js'
-import { entryRows, entrySpan, indexKeys } from '../../model/entity/indexes/rows.js'
+import { entryRows, entrySpan, indexKeys, parseEntriesKey, parseEntryKey } from '../../model/entity/indexes/rows.js'
 import {
   compareIds,
   type EntityKey,
@@ -132,7 +132,7 @@ export class IndexCheck {
     for (const shard of shardsOf(type)) {
       for await (const page of pagesOf<Entries>(view, { prefix: keys.index(shard, 'entries', index.id) })) {
         const rows = page.flatMap(({ key, value }) => [
-          ...entryRows({ shard, id: (key as RowKey).at(-1) as string }, index, value).values(),
+          ...entryRows({ shard, id: parseEntriesKey(key).id }, index, value).values(),
         ])
         const found = await view.getMany(rows.map(({ key }) => key))
         count += found.filter((value) => value !== undefined).length
@@ -150,7 +150,7 @@ export class IndexCheck {
     const span = { start: decodeKey(start), end: decodeKey(end) }
     if ((await view.count(span)) === expectedCount) return
     for await (const page of pagesOf(view, span)) {
-      const ids = page.map(({ key }) => String((key as [RowKey])[0].at(-1)))
+      const ids = page.map(({ key }) => parseEntryKey(key).id)
       const entities = ids.map((id): EntityKey => ({ shard: [app, type, shardNumber(id, shards)], id }))
       const recorded = await view.getMany<Entries>(entities.map((entity) => indexKeys.entriesOf(entity, index.id)))
       for (const [at, { key, value }] of page.entries()) {

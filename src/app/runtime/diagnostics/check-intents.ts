@@ -1,28 +1,26 @@
 import type { RowKey } from '../../model/entity/rows.js'
+import { type IntentKey, parseIntentKey } from '../../model/workflow/effects/intents.js'
 import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
-
-type IntentRow = readonly [startedAt: number, node: number, kind: 'intent' | 'result']
 
 /** Checks that exactly the running transaction steps have intent rows, and that only those in doubt have result rows. */
 export class IntentCheck {
-  readonly #rows = new Map<string, IntentRow[]>()
+  readonly #rows = new Map<string, IntentKey[]>()
 
   /** The ids that have rows, and have not been passed to `finish`. */
   get remainingIds(): Iterable<string> {
     return this.#rows.keys()
   }
 
-  /** `key` is the part of the row's key after the name of the index. */
   addRow(key: RowKey): void {
-    const [id, ...row] = key as unknown as [string, ...IntentRow]
-    this.#rows.set(id, [...(this.#rows.get(id) ?? []), row])
+    const row = parseIntentKey(key)
+    this.#rows.set(row.id, [...(this.#rows.get(row.id) ?? []), row])
   }
 
   /** Yields the problems of one entity. */
   *finish(id: string, run: RunState | undefined): Generator<string> {
     const rows = this.#rows.get(id) ?? []
     this.#rows.delete(id)
-    for (const [startedAt, node, kind] of rows) {
+    for (const { startedAt, node, kind } of rows) {
       const step = run?.startedAt === startedAt ? run.nodes[node] : undefined
       const isExpected =
         step?.kind === 'transaction' && step.isInDoubt && (kind === 'result' || step.status === 'running')
@@ -30,7 +28,7 @@ export class IntentCheck {
     }
     for (const { spec, status, number, name } of run === undefined ? [] : nodesOf(run)) {
       if (!spec.isTransaction || status !== 'running') continue
-      if (!rows.some(([, node, kind]) => node === number && kind === 'intent'))
+      if (!rows.some(({ node, kind }) => node === number && kind === 'intent'))
         yield `its running transaction ${name} has no intent row`
     }
   }

@@ -1,5 +1,5 @@
 import type { RowKey } from '../../model/entity/rows.js'
-import type { JournalEntry } from '../../model/workflow/rows/journal.js'
+import { type JournalEntry, parseJournalKey } from '../../model/workflow/rows/journal.js'
 import type { RunEntityState } from '../../model/workflow/state/run.js'
 import { isFinished, nodesOf } from '../../model/workflow/state/run.js'
 
@@ -23,9 +23,9 @@ export class JournalCheck {
     return this.#rounds.keys()
   }
 
-  /** `key` is the part of the row's key after the name of the index. The rows of a round must be added together. */
+  /** The rows of a round must be added together. */
   addRow(key: RowKey, value: unknown): void {
-    const [id, startedAt, round, kind, index] = key as [string, number, number, string, number]
+    const { id, startedAt, round, kind, index } = parseJournalKey(key)
     const rounds = this.#rounds.get(id) ?? []
     this.#rounds.set(id, rounds)
     if (rounds.at(-1)?.startedAt !== startedAt || rounds.at(-1)!.round !== round)

@@ -11,14 +11,22 @@ import {
   listedDefinitions,
 } from '../../model/entity/definition.js'
 import type { Entries } from '../../model/entity/indexes/entries.js'
-import { INDEX_TAG } from '../../model/entity/indexes/rows.js'
+import { INDEX_TAG, parseEntriesKey } from '../../model/entity/indexes/rows.js'
 import { markedFormatOf } from '../../model/entity/log-policy.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
   type DeadLetterMessage,
   type EntityFailure,
+  elementsInIndex,
   entityName,
+  indexOfRow,
+  type LogKey,
   type PendingMessage,
+  parseFailedCommitKey,
+  parseIdIndexKey,
+  parseLogKey,
+  parseRetentionKey,
+  parseTimerKey,
   type RowKey,
   type ShardIndex,
   type ShardKey,
@@ -221,19 +229,34 @@ class ShardCheck {
     this.#context = context
   }
 
-  addRow({ key, value, version }: Entry): void {
-    const [, id, ...rest] = key as RowKey
-    if (id !== this.#log?.key.id) this.#finishLog()
+  addRow({ key: scanned, value, version }: Entry): void {
+    const key = scanned as RowKey
+    const index = indexOfRow(key)
+    if (key.length > 1 && index === null) return this.#addEntityRow(key, value, version)
+    this.#finishLog()
+    if (index === null) [this.#record, this.#recordVersion] = [value as ShardRecord, version]
+    else this.#reportIfMalformed(index, key, () => this.#addIndexRow(index, key, value))
+  }
+
+  #addEntityRow(key: RowKey, value: unknown, version: number): void {
+    const row = parseLogKey(key)
+    if (row.id !== this.#log?.key.id) this.#finishLog()
+    this.#reportIfMalformed(row.id, key, () => {
+      if (row.rowType === 'suspension') this.#addSuspension(row.id, value as Suspension)
+      else this.#addLogRow(row, value, version)
+    })
+  }
+
+  #addSuspension(id: string, { quarantined, reason }: Suspension): void {
+    if (quarantined === undefined) this.#suspended.add(id)
+    this.#report('warnings', id, `${quarantined ? 'has quarantined inputs' : 'suspended'}: ${reason}`)
+  }
+
+  #reportIfMalformed(subject: string, key: RowKey, addRow: () => void): void {
     try {
-      if (id === undefined) [this.#record, this.#recordVersion] = [value as ShardRecord, version]
-      else if (typeof id !== 'string') this.#addIndexRow((id as [ShardIndex])[0], rest, value)
-      else if (rest.length === 0) {
-        const { quarantined, reason } = value as Suspension
-        if (quarantined === undefined) this.#suspended.add(id)
-        this.#report('warnings', id, `${quarantined ? 'has quarantined inputs' : 'suspended'}: ${reason}`)
-      } else this.#addLogRow(id, rest, value, version)
+      addRow()
     } catch (error) {
-      this.#report('problems', String(id), `the row ${rest.join()} is malformed: ${messageOf(error)}`)
+      this.#report('problems', subject, `the row ${elementsInIndex(key).join()} is malformed: ${messageOf(error)}`)
     }
   }
 
@@ -272,24 +295,34 @@ class ShardCheck {
     return this.#failures.get(id)?.find((each) => each.kind === kind && each.subject === subject)?.error
   }
 
-  #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
-    const id = rest[index === 'timers' ? 1 : 0] as string
-    if (index === 'all') this.#listed.add(id)
-    else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
-    else if (index === 'entries')
-      this.#context.indexes?.addRecorded(rest[1] as string, rest[0] as number, value as Entries)
-    else if (index === 'live') this.#checkpointed.add(id)
-    else if (index === 'journal') this.#journals.addRow(rest, value)
-    else if (index === 'intents') this.#intents.addRow(rest)
-    else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
-    else if (['status', 'label', 'busy', 'descendants'].includes(index)) this.#runIndexes.found([index, ...rest])
-    else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
-    else if (index === 'failedCommits') {
-      if (rest[2] !== 'state') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
+  #addIndexRow(index: ShardIndex, key: RowKey, value: unknown): void {
+    if (index === 'retention') {
+      const { kind, id } = parseRetentionKey(key)
+      if (kind === 'log') this.#inRetentionIndex.add(id)
+    } else if (index === 'entries') {
+      const { id, indexId } = parseEntriesKey(key)
+      this.#context.indexes?.addRecorded(id, indexId, value as Entries)
+    } else if (index === 'failedCommits') {
+      const { id, revision, isSnapshot } = parseFailedCommitKey(key)
+      if (!isSnapshot) this.#report('warnings', '*', `commit ${revision} of ${id} is dead-lettered`)
     } else if (index === 'timers') {
+      const { id, ms } = parseTimerKey(key)
       if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
-      this.#timerIndex.set(id, rest[0] as number)
-    } else if (index === 'outbox') {
+      this.#timerIndex.set(id, ms)
+    } else if (index === 'journal') this.#journals.addRow(key, value)
+    else if (index === 'intents') this.#intents.addRow(key)
+    else if (['status', 'label', 'busy', 'descendants'].includes(index))
+      this.#runIndexes.found([index, ...elementsInIndex(key)])
+    else this.#addIdIndexRow(index, key, value)
+  }
+
+  #addIdIndexRow(index: ShardIndex, key: RowKey, value: unknown): void {
+    const { id } = parseIdIndexKey(key)
+    if (index === 'all') this.#listed.add(id)
+    else if (index === 'live') this.#checkpointed.add(id)
+    else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
+    else if (index === 'output') this.#outputs.addRow(id, positionOfKey(key), value)
+    else if (index === 'outbox') {
       if (!this.#overflowRows.has(id)) this.#overflowRows.set(id, [])
       this.#overflowRows.get(id)!.push(value as PendingMessage[])
     } else if (index === 'deadLetters') {
@@ -298,18 +331,18 @@ class ShardCheck {
     }
   }
 
-  #addLogRow(id: string, [negatedRevision, state]: RowKey, value: unknown, version: number): void {
+  #addLogRow({ id, rowType, revision }: LogKey, value: unknown, version: number): void {
     const { definition, result } = this.#context
     if (this.#inOtherFormat.has(id)) return
     if (definition?.category === 'workflow') {
-      const format = state === undefined ? markedFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
+      const format = rowType === 'commit' ? markedFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
       if (format !== undefined && format !== RUN_FORMAT) return this.#skipRun(id, format)
     }
     this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))
     this.#newestVersion = Math.max(this.#newestVersion, version)
-    if (state !== undefined) return this.#log.addSnapshot(-(negatedRevision as number), value as Snapshot)
+    if (rowType === 'snapshot') return this.#log.addSnapshot(revision, value as Snapshot)
     result.commits++
-    this.#log.addCommit(-(negatedRevision as number), value as StoredCommit)
+    this.#log.addCommit(revision, value as StoredCommit)
   }
 
   #skipRun(id: string, format: number): void {

@@ -9,6 +9,8 @@ import {
   type EntityTypeRow,
   type FailureKind,
   keys,
+  parseIdIndexKey,
+  parseTimerKey,
   type RowKey,
   type ShardKey,
   type ShardRecord,
@@ -162,7 +164,7 @@ function findFailures(kind: FailureKind): Check {
 async function findSuspended(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
   const { first, ...counted } = await countRows(query, type, records, 'suspended')
   if (first === undefined) return []
-  const id = first[2] as string
+  const { id } = parseIdIndexKey(first)
   const shard: ShardKey = [type.app, type.type, shardNumber(id, type.shards)]
   const suspension = await query.db.get<Suspension>(keys.entity({ shard, id }))
   return [{ kind: 'suspended', ...counted, id, cause: suspension?.reason ?? 'it has just been resumed' }]
@@ -170,8 +172,10 @@ async function findSuspended(query: ProblemQuery, type: RegisteredType, records:
 
 async function findDeadLetters(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
   const { first, ...counted } = await countRows(query, type, records, 'deadLetters')
+  if (first === undefined) return []
   // No message has revision 0, so the list starts at the sender's first dead letter.
-  const letter = first && (await firstOf(readDeadLetters(query.db, type, { after: `${type.type}/${first[2]}#0.0` })))
+  const after = `${type.type}/${parseIdIndexKey(first).id}#0.0`
+  const letter = await firstOf(readDeadLetters(query.db, type, { after }))
   if (letter === undefined) return []
   const cause = `${letter.name} to ${letter.type}/${letter.to} failed: ${letter.reason}`
   return [{ kind: 'deadLetter', ...counted, id: letter.from, cause }]
@@ -237,7 +241,7 @@ async function findWaitingWork(query: ProblemQuery, type: RegisteredType, record
   if (records.some((record) => record?.counts?.running)) return finding('its open runs cannot continue')
   for (const shards of usedShards(query, type, records)) {
     const firstTimers = await Promise.all(shards.map((shard) => readIndexKeys(query.db, shard, 'timers', 1)))
-    if (firstTimers.flat().some(([, , ms]) => (ms as number) <= query.nowMs))
+    if (firstTimers.flat().some((key) => parseTimerKey(key).ms <= query.nowMs))
       return finding('timers or messages that are due have to wait')
   }
   return []

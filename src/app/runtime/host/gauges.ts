@@ -1,4 +1,4 @@
-import { keys, type ShardIndex, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
+import { keys, parseIdIndexKey, type ShardIndex, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import { LIMITER, parseLimiterId } from '../../model/limit/protocol.js'
 import { estimateLength } from '../../model/limit/queue.js'
 import type { LimiterState } from '../../model/limit/state.js'
@@ -93,7 +93,7 @@ export class HostGauges implements GaugeSource {
     const owned = [...shards].find(({ key }) => key[1] === shard[1] && key[2] === shard[2])
     const samples: Sample<StoredGauge>[] = []
     for (const row of await readIndexKeys(ports.db, shard, 'all')) {
-      const id = row[2] as string
+      const { id } = parseIdIndexKey(row)
       const machine = owned?.activations.get(id)?.machine ?? (await readLimiter(ports.db, { shard, id }))
       const { holders, queue } = machine.state as LimiterState
       const { name } = parseLimiterId(id)

@@ -3,7 +3,7 @@
  * but clients choose both. So these handlers run with a time limit on all entities of their type (decision 0132).
  */
 import type { Holdfast } from '../../../client/types.js'
-import { keys, type RowKey, type ShardKey } from '../../model/entity/rows.js'
+import { keys, parseBlockingHandlerKey, type ShardKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 
 export async function recordBlockingHandler(
@@ -48,10 +48,8 @@ export class BlockingHandlers {
     this.#isReading = true
     try {
       const handlers = []
-      for await (const { key } of db.scan({ prefix: keys.blockingHandlers(this.#app), keysOnly: true })) {
-        const [, , type, handler] = key as RowKey
-        handlers.push({ type, handler })
-      }
+      for await (const { key } of db.scan({ prefix: keys.blockingHandlers(this.#app), keysOnly: true }))
+        handlers.push(parseBlockingHandlerKey(key))
       this.#handlers = handlers
     } catch {
       // The old list stays until the next refresh.

@@ -6,7 +6,7 @@ import {
   type FailureKind,
   keys,
   type PendingMessage,
-  type RowKey,
+  parseIdIndexKey,
 } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
 import { describeFailure, failureLines } from '../../model/workflow/errors/failure.js'
@@ -41,7 +41,7 @@ export class FailureIndex {
       const rows = new Map<string, readonly EntityFailure[]>()
       const prefix = keys.index(shard.key, 'failures')
       for await (const { key, value } of shard.host.ports.db.scan<EntityFailure[]>({ prefix }))
-        rows.set((key as RowKey)[2] as string, value)
+        rows.set(parseIdIndexKey(key).id, value)
       return rows
     }
     const done = (rows: Map<string, readonly EntityFailure[]>) => {

@@ -13,8 +13,16 @@ import type { EntityDefinition } from '../../model/entity/definition.js'
 import { needsExpiryTimer } from '../../model/entity/expiry.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/retention.js'
-import { type EntityKey, keys, type RowKey, type ShardKey, type StoredShardSummary } from '../../model/entity/rows.js'
-import { rowTypeOf } from '../base/log.js'
+import {
+  type EntityKey,
+  keys,
+  parseIdIndexKey,
+  parseLogKey,
+  parseRetentionKey,
+  type RowKey,
+  type ShardKey,
+  type StoredShardSummary,
+} from '../../model/entity/rows.js'
 import type { Activation } from './activation.js'
 import { recordKey } from './calls/idempotency.js'
 import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
@@ -98,7 +106,7 @@ export async function* allEntities(shard: CleanedShard): AsyncGenerator<Activati
   // A nested tuple sorts after every string, and so after every id.
   const span = { start: keys.index(shard.key, 'all'), end: keys.index(shard.key, 'all', []) }
   for await (const page of pages(shard, span)) {
-    for (const { key } of page) yield await load(shard, key[2] as string)
+    for (const { key } of page) yield await load(shard, parseIdIndexKey(key).id)
     await shard.commits.flushed()
   }
 }
@@ -137,10 +145,12 @@ class CleaningPass {
     for await (const page of pages(shard, indexSpan(shard.key, this.#endMs))) {
       const timesById = new Map<string, number[]>()
       for (const { key } of page) {
-        const [ms, id, callId] = key.slice(2) as [number, string, (string | null)?]
-        if (callId === undefined) timesById.set(id, [...(timesById.get(id) ?? []), ms])
-        else if (callId === null) this.#deleteTombstone(key, { shard: shard.key, id }, ms)
-        else write(this.#shard, [key, recordKey({ shard: shard.key, id }, callId)].map(sharedDelete))
+        const entry = parseRetentionKey(key)
+        const { ms, id } = entry
+        if (entry.kind === 'idempotencyRecord')
+          write(shard, [key, recordKey({ shard: shard.key, id }, entry.callId)].map(sharedDelete))
+        else if (entry.kind === 'log') timesById.set(id, [...(timesById.get(id) ?? []), ms])
+        else this.#deleteTombstone(key, { shard: shard.key, id }, ms)
       }
       const remaining = timesById.entries()
       const cleanRemaining = async () => {
@@ -193,7 +203,7 @@ class CleaningPass {
    */
   async #compact(entity: EntityKey, rows: readonly StoredRow[]): Promise<boolean> {
     const last = rows.at(-1)!
-    const revision = -(last.key[2] as number)
+    const { revision } = parseLogKey(last.key)
     if (rows.length > 2) {
       const { machine } = await load(this.#shard, entity.id)
       const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
@@ -265,5 +275,5 @@ async function load(shard: CleanedShard, id: string): Promise<Activation> {
 }
 
 function isSnapshot({ key }: StoredRow): boolean {
-  return rowTypeOf(key) === 'snapshot'
+  return parseLogKey(key).rowType === 'snapshot'
 }

@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import { keys, type RowKey, type ShardKey } from '../../model/entity/rows.js'
+import { keys, parseTimerKey, type ShardKey } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
 import { rethrowExpiredScan } from '../base/log.js'
 import {
@@ -444,8 +444,6 @@ export async function* scanTimerIndex(
   limit = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<{ ms: number; id: string }> {
   const end = keys.index(shard, 'timers', router.directory.nowMs() + 2 * ports.limits.timerIndexPeriodMs)
-  for await (const { key } of ports.db.scan({ start: keys.index(shard, 'timers'), end, limit, keysOnly: true })) {
-    const [, , ms, id] = key as RowKey
-    yield { ms: ms as number, id: id as string }
-  }
+  for await (const { key } of ports.db.scan({ start: keys.index(shard, 'timers'), end, limit, keysOnly: true }))
+    yield parseTimerKey(key)
 }

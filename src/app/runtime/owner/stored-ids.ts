@@ -1,4 +1,4 @@
-import { compareIds, keys, type RowKey } from '../../model/entity/rows.js'
+import { compareIds, keys, parseLogKey } from '../../model/entity/rows.js'
 import { BloomFilter } from './bloom-filter.js'
 import type { ShardServices } from './services.js'
 
@@ -69,7 +69,7 @@ export class StoredIds {
     const end = [...keys.shardRecord(shard), []]
     const ids: string[] = []
     for await (const { key } of host.ports.db.scan({ start, end, limit: host.ports.limits.idScanRows, keysOnly: true }))
-      ids.push((key as RowKey)[1] as string)
+      ids.push(parseLogKey(key).id)
     return ids
   }
 

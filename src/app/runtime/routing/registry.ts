@@ -5,7 +5,7 @@
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
 import { indexKeys } from '../../model/entity/indexes/rows.js'
-import { type EntityTypeRow, type HostRow, keys, type RowKey } from '../../model/entity/rows.js'
+import { type EntityTypeRow, type HostRow, keys, parseRegistryKey } from '../../model/entity/rows.js'
 
 /** A host's row with its store version. */
 export type RegisteredHost = HostRow & { readonly version: number }
@@ -33,10 +33,10 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   const span = { start: indexKeys.catalog(app), end: [...keys.registryChanged(app), 0] }
   let markerVersion = 0
   for await (const { key, value, version } of db.scan(span)) {
-    const [, table, name] = key as RowKey
-    if (table === 'hostedIndexes') indexes.set(name as string, value as IndexCatalog)
-    if (table === 'hostedTypes') entityTypes.set(name as string, value as EntityTypeRow)
-    if (table === 'hosts') hosts.set(name as string, { ...(value as HostRow), version })
+    const { table, name } = parseRegistryKey(key)
+    if (table === 'hostedIndexes') indexes.set(name, value as IndexCatalog)
+    if (table === 'hostedTypes') entityTypes.set(name, value as EntityTypeRow)
+    if (table === 'hosts') hosts.set(name, { ...(value as HostRow), version })
     if (table === 'hostsChanged') markerVersion = version
   }
   return { hosts, entityTypes, indexes, version: markerVersion }

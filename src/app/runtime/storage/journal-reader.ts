@@ -2,13 +2,14 @@
 
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { entityName, type RowKey } from '../../model/entity/rows.js'
+import { entityName } from '../../model/entity/rows.js'
 import type { StepError } from '../../model/workflow/api/types.js'
 import {
   isWithdrawal,
   type JournalEntry,
   type JournalId,
   journalKeys,
+  parseJournalKey,
   type StoredOutcome,
   type StoredTurn,
 } from '../../model/workflow/rows/journal.js'
@@ -41,7 +42,7 @@ export async function readStoredEntries(
   if (from === to) return entries
   const span = { start: journalKeys.entries(journal, from), end: journalKeys.entries(journal, to) }
   for await (const { key, value } of db.scan<JournalEntry[]>(span)) {
-    if ((key as RowKey).at(-1) !== from + entries.length) break
+    if (parseJournalKey(key).index !== from + entries.length) break
     entries.push(...value)
   }
   if (entries.length !== to - from) throw missingRow(journal, `entry ${from + entries.length}`)
@@ -88,7 +89,7 @@ async function readFirstDelivery(db: Holdfast, journal: JournalId, delivery: Del
   if (index === undefined) return delivery
   const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, index + 1) }
   for await (const { key, value } of db.scan<StoredTurn[]>({ ...span, reverse: true, limit: 1 })) {
-    const turn = value[index - ((key as RowKey).at(-1) as number)]
+    const turn = value[index - parseJournalKey(key).index]
     if (turn !== undefined) return readFirstDelivery(db, journal, turn)
   }
   throw missingRow(journal, `entry ${index}`)

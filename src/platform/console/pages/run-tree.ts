@@ -1,6 +1,6 @@
 /** The table of runs, in which each child is nested under its parent. */
 import { RejectedError } from '../../../app/model/entity/outcome.js'
-import { type EntityKey, keys, type RowKey, type ShardKey, shardNumber } from '../../../app/model/entity/rows.js'
+import { type EntityKey, keys, parseLogKey, type ShardKey, shardNumber } from '../../../app/model/entity/rows.js'
 import type { RunGraph } from '../../../app/model/workflow/api/types.js'
 import { CHILD_ID_PREFIX } from '../../../app/model/workflow/graphs/graph.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../../app/runtime/storage/inspect/lists.js'
@@ -76,7 +76,7 @@ export async function findRunsById(
     // A run has many rows, so each scan takes one and the next skips the others. Numbers sort after its revisions.
     for (let start = keys.entity({ shard, id: prefix }); found.length <= PAGE_ROWS; ) {
       let id: string | undefined
-      for await (const { key } of db.scan({ start, end, limit: 1, keysOnly: true })) id = (key as RowKey)[1] as string
+      for await (const { key } of db.scan({ start, end, limit: 1, keysOnly: true })) id = parseLogKey(key).id
       if (id === undefined) return
       found.push({ app: shard[0], type: shard[1], id })
       start = keys.commit({ shard, id }, 0)

@@ -6,9 +6,9 @@ import { expect } from 'vitest'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import type { Call } from '../../../../src/app/model/entity/machine.js'
 import { receiptRow } from '../../../../src/app/model/entity/receipts.js'
-import { type EntityKey, keys, type RowKey, type RowWrite } from '../../../../src/app/model/entity/rows.js'
+import { type EntityKey, keys, parseLogKey, type RowKey, type RowWrite } from '../../../../src/app/model/entity/rows.js'
 import { decode, encode } from '../../../../src/app/model/entity/values.js'
-import { readTail, rowTypeOf } from '../../../../src/app/runtime/base/log.js'
+import { readTail } from '../../../../src/app/runtime/base/log.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../../../../src/app/runtime/base/messages.js'
 import {
   CallDeduplicator,
@@ -165,7 +165,7 @@ export class ModelOwner {
   /** Deletes the commits before the last snapshot, as retention does. */
   trim(): void {
     const rows = this.#logKeys()
-    const snapshotAt = rows.findIndex((key) => rowTypeOf(key) === 'snapshot')
+    const snapshotAt = rows.findIndex((key) => parseLogKey(key).rowType === 'snapshot')
     const commitKey = rows[snapshotAt - 1]
     if (commitKey === undefined) return
     this.#rows.write(rows.slice(snapshotAt + 1).map((key) => ({ key, value: null })))
@@ -174,7 +174,7 @@ export class ModelOwner {
 
   /** Erases the history up to the last snapshot, with the code that `App.eraseHistory` uses. */
   async eraseHistory(callsMax: number): Promise<void> {
-    const snapshotAt = this.#logKeys().findIndex((key) => rowTypeOf(key) === 'snapshot')
+    const snapshotAt = this.#logKeys().findIndex((key) => parseLogKey(key).rowType === 'snapshot')
     if (snapshotAt === -1) return
     const shard = {
       phase: 'owned',

@@ -7,12 +7,12 @@
  *
  * Keys that begin with the same nested tuple form a *key group*, which the store never splits across ranges.
  */
-import { APP_KEY_TAG } from '../../../../common/base/app-keys.js'
+import { APP_KEY_TAG, type ScannedKey } from '../../../../common/base/app-keys.js'
 import { type BoundedSpan, keyValues } from '../../../../common/base/index-keys.js'
 import { KEYSPACES, storedKey } from '../../../../common/base/keyspace.js'
 import { encodeTuple } from '../../../../common/base/tuple.js'
 import { isEqualValue } from '../equality.js'
-import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite, type ShardKey } from '../rows.js'
+import { type EntityKey, elementsInIndex, keys, NO_VALUE, type RowKey, type RowWrite, type ShardKey } from '../rows.js'
 import { encode } from '../values.js'
 import type { RegisteredIndex } from './catalog.js'
 import type { Entries } from './entries.js'
@@ -82,4 +82,16 @@ export function readinessWrites(
     key: indexKeys.readiness(shard, id, shard[2]),
     value: after.includes(id) ? NO_VALUE : null,
   }))
+}
+
+/** Parses a key of `indexKeys.entriesOf`. */
+export function parseEntriesKey(key: ScannedKey): { indexId: number; id: string } {
+  const [indexId, id] = elementsInIndex<[number, string]>(key)
+  return { indexId, id }
+}
+
+/** Parses a key of `indexKeys.entry`, whose only element ends with the entity's id. */
+export function parseEntryKey(key: ScannedKey): { id: string } {
+  const [elements] = key as [RowKey]
+  return { id: String(elements.at(-1)) }
 }

@@ -10,7 +10,7 @@
  * 'none' with neither.
  */
 import { HandlerContext } from '../../entity/context.js'
-import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { RunContext } from '../reducers/context.js'
 import type { NodeState, TransactionNode } from '../state/node.js'
@@ -28,6 +28,18 @@ export interface IntentId {
 /** The result row holds a `SizedValue`. Unlike all other rows of a shard, it is written by a worker. */
 export function intentKey({ run, startedAt, node }: IntentId, row: 'intent' | 'result'): RowKey {
   return keys.index(run.shard, 'intents', run.id, startedAt, node, row)
+}
+
+export interface IntentKey {
+  readonly id: string
+  readonly startedAt: number
+  readonly node: number
+  readonly kind: 'intent' | 'result'
+}
+
+export function parseIntentKey(key: RowKey): IntentKey {
+  const [id, startedAt, node, kind] = elementsInIndex<[string, number, number, IntentKey['kind']]>(key)
+  return { id, startedAt, node, kind }
 }
 
 /** Writes and deletes rows, in the commit that starts or ends an attempt. */

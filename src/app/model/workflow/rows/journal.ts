@@ -7,7 +7,8 @@
  * A *round* lasts until the function returns or continues as new. A turn is taken back by appending a `Withdrawal`,
  * after which replays skip it. A value that is too large for a turn is *spilled* to a row of its own.
  */
-import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import type { ScannedKey } from '../../../../common/base/app-keys.js'
+import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
 import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
 
 /** The limits of one round. A replay has to go through all of it. */
@@ -72,6 +73,21 @@ export const journalKeys = {
     'answers',
     update,
   ],
+}
+
+/** `index` is that of the first entry, or the number of the step whose value or failure the row holds. */
+interface JournalKey {
+  readonly id: string
+  readonly startedAt: number
+  readonly round: number
+  readonly kind: string
+  readonly index: number
+}
+
+/** Parses a key of `journalKeys.entries`, `value` or `failure`. */
+export function parseJournalKey(key: ScannedKey): JournalKey {
+  const [id, startedAt, round, kind, index] = elementsInIndex<[string, number, number, string, number]>(key)
+  return { id, startedAt, round, kind, index }
 }
 
 export function isWithdrawal(entry: JournalEntry): entry is Withdrawal {

@@ -40,6 +40,18 @@ export const INPUT_SCOPE = 'input'
 /** The key of a value, or a *scope*: the beginning that the keys of a run's values share. */
 export type ValueKey = readonly (string | number)[]
 
+/** The beginning of every `ValueKey`, which names the topmost run of a tree, and its input or one of its rounds. */
+type ValueRoot = { readonly workflow: string; readonly id: string } & (
+  | { readonly kind: 'input'; readonly hash: string }
+  | { readonly kind: 'round'; readonly startedAt: number; readonly round: number }
+)
+
+export function parseValueKey(key: ValueKey): ValueRoot {
+  const [workflow, id, startedAt, roundOrHash] = key as [string, string, number | typeof INPUT_SCOPE, unknown]
+  if (startedAt === INPUT_SCOPE) return { kind: 'input', workflow, id, hash: roundOrHash as string }
+  return { kind: 'round', workflow, id, startedAt, round: roundOrHash as number }
+}
+
 export interface LargeValue {
   readonly $largeValue: {
     /** It ends with the hash of the content, so storing a value again gives the same reference. */

@@ -4,7 +4,7 @@
  */
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
 import type { CommitId, DeadLetterRow } from '../../../model/consumer/partition.js'
-import { keys, type RowKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
+import { keys, parseFailedCommitKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import type { Shard } from '../../owner/shard.js'
 import type { EncodedCommit } from '../../storage/consumers/items.js'
@@ -37,8 +37,8 @@ export async function readDeadLetters(shard: Shard, id: string, limit: number): 
   const letters: DeadLetter[] = []
   let bytes = 0
   for await (const { key, value } of db.scan<Uint8Array>({ prefix, limit: 2 * limit, raw: true })) {
-    const [revision, suffix] = (key as RowKey).slice(prefix.length) as [number, 'state'?]
-    if (suffix === 'state') letters.at(-1)!.state = value
+    const { revision, isSnapshot } = parseFailedCommitKey(key)
+    if (isSnapshot) letters.at(-1)!.state = value
     else {
       const { commit, error } = decode<DeadLetterRow>(value)
       letters.push({ id, revision, bytes: commit, error })

@@ -11,7 +11,7 @@
 import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
-import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
+import { type BlockedJob, keys, type PendingMessage, parseBusyKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
@@ -568,10 +568,11 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     const shard = this.#shard
     const { bufferedEntries = [] } = shard.fence.summary.stored
     const ids = new FairQueue<string>()
-    for (const entry of bufferedEntries) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
+    for (const [index, fairnessKey, id] of bufferedEntries) if (index === 'busy') ids.push(fairnessKey, id)
     await shard.fetch(async () => {
       for await (const { key } of shard.host.ports.db.scan({ prefix: keys.index(shard.key, 'busy'), keysOnly: true })) {
-        ids.push(...((key as RowKey).slice(2) as [string, string]))
+        const { fairnessKey, id } = parseBusyKey(key)
+        ids.push(fairnessKey, id)
       }
     })
     const loadNext = async () => {

@@ -1,4 +1,4 @@
-import { keys, type RowKey } from '../../../model/entity/rows.js'
+import { keys, parseStatusKey, type RowKey } from '../../../model/entity/rows.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { RUN_FORMAT } from '../../../model/workflow/rows/run-format.js'
 import { ABSENT } from '../../../model/workflow/views/listing.js'
@@ -57,12 +57,13 @@ async function eraseAll(
     // Flush first, so that the scan sees the entries of runs that just finished, and the deletes of the previous page.
     await shard.commits.flushed()
     const page = await readKeys(shard, { start, end, limit: PAGE_RUNS })
-    const eraseOne = async ([, , , ms, id]: RowKey) => {
-      if (await hasOtherFormat(shard, id as string)) return
-      const erase = async () => !isInUse(id as string) && maybeEraseExpired(shard, id as string, beforeMs)
-      const isErased = await exclusively(shard, id as string, erase)
+    const eraseOne = async (key: RowKey) => {
+      const { ms, id } = parseStatusKey(key)
+      if (await hasOtherFormat(shard, id)) return
+      const erase = async () => !isInUse(id) && maybeEraseExpired(shard, id, beforeMs)
+      const isErased = await exclusively(shard, id, erase)
       if (isErased) shard.commits.afterCommit(onErased)
-      else nextMs = Math.min(nextMs, ms as number)
+      else nextMs = Math.min(nextMs, ms)
     }
     await Promise.all(page.map(eraseOne))
     if (page.length < PAGE_RUNS) return nextMs

@@ -1,7 +1,14 @@
 /** Finds and deletes the rows of an owned shard, for retention and for erasure. All writes go through the shard's fence. */
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
-import { type EntityKey, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import {
+  type EntityKey,
+  keys,
+  parseIdempotencyRecordKey,
+  parseRetentionKey,
+  type RowKey,
+  type RowWrite,
+} from '../../../model/entity/rows.js'
 import type { Activation, ParentShard } from '../activation.js'
 import { erasedRecordRows } from '../calls/idempotency.js'
 
@@ -96,7 +103,7 @@ export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToV
   for await (const page of pages(shard, spanUnder(keys.index(shard.key, 'idempotency', entity.id)))) {
     for (const { key, version } of page.filter((row) => row.version <= upToVersion)) {
       const indexMs = versionMs(version as Version) + idempotencyRecordMs
-      write(shard, [sharedDelete(key), ...erasedRecordRows(entity, key.at(-1) as string, indexMs)])
+      write(shard, [sharedDelete(key), ...erasedRecordRows(entity, parseIdempotencyRecordKey(key).callId, indexMs)])
       count++
     }
     await shard.commits.flushed()
@@ -112,6 +119,7 @@ export async function findRetentionEntries(
 ): Promise<RowKey[]> {
   const span = { start: keys.index(shard.key, 'retention', fromMs), end: keys.index(shard.key, 'retention', toMs + 1) }
   const found: RowKey[] = []
-  for await (const page of pages(shard, span)) found.push(...page.map(({ key }) => key).filter((key) => key[3] === id))
+  for await (const page of pages(shard, span))
+    found.push(...page.map(({ key }) => key).filter((key) => parseRetentionKey(key).id === id))
   return found
 }

@@ -6,7 +6,14 @@
  */
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'
-import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import {
+  type EntityKey,
+  keys,
+  NO_VALUE,
+  parseTombstoneKey,
+  type RowKey,
+  type RowWrite,
+} from '../../../model/entity/rows.js'
 
 /** Returns the key under which the traces of an erased log are stored. */
 export function withHashedId({ shard, id }: EntityKey): EntityKey {
@@ -30,6 +37,6 @@ export function tombstoneRows(entity: EntityKey, lastCommitMs: number): RowWrite
 export async function readTombstoneMs(db: Holdfast, entity: EntityKey): Promise<number> {
   const prefix = keys.index(entity.shard, 'tombstones', withHashedId(entity).id)
   for await (const { key } of db.scan({ prefix, reverse: true, limit: 1, keysOnly: true }))
-    return (key as RowKey).at(-1) as number
+    return parseTombstoneKey(key).ms
   return 0
 }

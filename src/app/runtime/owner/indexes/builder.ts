@@ -1,5 +1,5 @@
 import { type Build, withBuild } from '../../../model/entity/indexes/progress.js'
-import { compareIds, keys, type RowKey } from '../../../model/entity/rows.js'
+import { compareIds, keys, parseIdIndexKey } from '../../../model/entity/rows.js'
 import { coalesced } from '../../base/timing.js'
 import type { Activation, LoadPriority, ParentShard } from '../activation.js'
 import type { BuildPacer } from './pacer.js'
@@ -96,7 +96,7 @@ export class IndexBuilder {
     const span = { start: keys.index(shard, 'all', from), end: keys.index(shard, 'all', []) }
     const ids: string[] = []
     for await (const { key } of host.ports.db.scan({ ...span, limit: limit + 1, keysOnly: true }))
-      ids.push((key as RowKey)[2] as string)
+      ids.push(parseIdIndexKey(key).id)
     if (ids.length > limit) host.ports.limits.onHit('indexBuildPageEntities')
     return { from, ids: ids.slice(0, limit), next: ids[limit] ?? null }
   }

@@ -11,7 +11,14 @@ import { type CommitId, commitAt, type ShardPosition } from '../../../model/cons
 import type { StoredCommit } from '../../../model/entity/commit.js'
 import { applyDelta } from '../../../model/entity/delta/format.js'
 import type { LogTail } from '../../../model/entity/log-tail.js'
-import { type EntityKey, keys, type RowKey, type ShardKey, type Snapshot } from '../../../model/entity/rows.js'
+import {
+  type EntityKey,
+  keys,
+  parseLogKey,
+  type RowKey,
+  type ShardKey,
+  type Snapshot,
+} from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import { entityExists, readTail, rethrowExpiredScan } from '../../base/log.js'
 import type { DeliveredCommit, SourceItem } from './items.js'
@@ -113,7 +120,7 @@ async function* revisionsAt(
       const key = row.key as RowKey
       const commit = commitAt(key)
       rows++
-      if (current !== null && current.id !== key[1]) {
+      if (current !== null && current.id !== parseLogKey(key).id) {
         page.push(current)
         current = null
       }

@@ -11,7 +11,7 @@ import {
 import type { ConsumerStatus } from '../../../model/consumer/types.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
-import { type EntityTypeRow, keys, type RowKey, type ShardKey } from '../../../model/entity/rows.js'
+import { type EntityTypeRow, keys, parseFailedCommitKey, type ShardKey } from '../../../model/entity/rows.js'
 import { readTail } from '../../base/log.js'
 import { readOrigin, START_POSITION } from '../consumers/source.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
@@ -79,7 +79,7 @@ async function readPartition(db: Holdfast, shard: ShardKey, source: string, part
     })) {
       failures.push({
         id,
-        revision: (row as RowKey)[3] as number,
+        revision: parseFailedCommitKey(row).revision,
         commits,
         error: value.error ?? 'waiting to be retried',
       })

@@ -2,7 +2,7 @@ import type { Holdfast } from '../../../../client/types.js'
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { DeadLetter, ListDeadLettersOptions } from '../../../model/app-types.js'
 import { deadLetterKey, parseMessageId } from '../../../model/entity/message.js'
-import { type DeadLetterMessage, keys, type RowKey, shardNumber } from '../../../model/entity/rows.js'
+import { type DeadLetterMessage, keys, parseIdIndexKey, shardNumber } from '../../../model/entity/rows.js'
 import { type StoredEntityType, shardsOf } from './lists.js'
 
 /** Yields the dead-lettered messages that the entities of a type have sent, shard by shard. */
@@ -21,7 +21,7 @@ export async function* readDeadLetters(
     for await (const { key, value } of db.scan<DeadLetterMessage>({ start, end: [...prefix, 0] })) {
       const { message, ...cause } = value
       const { id, type, to, name, args, issuedAt } = message
-      yield { id, from: (key as RowKey)[2] as string, type, to, name, args, sentAt: issuedAt, ...cause }
+      yield { id, from: parseIdIndexKey(key).id, type, to, name, args, sentAt: issuedAt, ...cause }
     }
   }
 }

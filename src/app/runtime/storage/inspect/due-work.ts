@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
-import { keys, type RowKey } from '../../../model/entity/rows.js'
+import { keys, parseTimerKey } from '../../../model/entity/rows.js'
 import { readTail } from '../../base/log.js'
 import { readConsumer } from './consumers.js'
 import { COUNTED_ROWS_MAX, readEntityTypes, readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
@@ -58,7 +58,7 @@ async function readTimersAndMessages(db: Holdfast, type: StoredEntityType, nowMs
   for (const shard of shardsOf(type)) {
     const ids: string[] = []
     for await (const { key } of db.scan({ prefix: keys.index(shard, 'timers'), limit: limit + 1, keysOnly: true }))
-      ids.push((key as RowKey)[3] as string)
+      ids.push(parseTimerKey(key).id)
     isPartial ||= ids.length > limit
     for (const id of new Set(ids)) {
       const { timers, messages, present } = PendingWork.after((await readTail(db, { shard, id })).tail)

@@ -5,7 +5,7 @@ import {
   type EntityKey,
   type FailureKind,
   keys,
-  type RowKey,
+  parseIdIndexKey,
   shardNumber,
 } from '../../../model/entity/rows.js'
 import { EXPIRY_TIMER } from '../../../model/entity/timers.js'
@@ -30,7 +30,7 @@ export async function* listFailures(
     const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
     for await (const { key, value } of db.scan<EntityFailure[]>({ start, end: [...prefix, 0] })) {
       const failure = value.find((each) => each.kind === kind)
-      if (failure !== undefined) yield { id: (key as RowKey)[2] as string, failure }
+      if (failure !== undefined) yield { id: parseIdIndexKey(key).id, failure }
     }
   }
 }

@@ -1,9 +1,11 @@
 import type { Holdfast } from '../../../../client/types.js'
+import { parseAppKey } from '../../../../common/base/app-keys.js'
 import { hostLabel } from '../../../model/entity/host-name.js'
 import {
   type EntityTypeRow,
   type HostRow,
   keys,
+  parseIdIndexKey,
   type RowKey,
   type ShardIndex,
   type ShardKey,
@@ -100,7 +102,7 @@ export function typeLabel(type: string): string {
 /** Lists the names of all apps that have ever had a host. */
 export async function readApps(db: Holdfast): Promise<string[]> {
   const names: string[] = []
-  for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) names.push((key as RowKey)[1] as string)
+  for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) names.push(parseAppKey(key).app)
   return names
 }
 
@@ -117,7 +119,6 @@ export async function* entityIds(
   for (const shard of shardsOf(type).slice(first)) {
     const prefix = keys.index(shard, index)
     const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
-    for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true }))
-      yield (key as RowKey)[2] as string
+    for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true })) yield parseIdIndexKey(key).id
   }
 }

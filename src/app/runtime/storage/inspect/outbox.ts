@@ -2,7 +2,7 @@
 import type { Holdfast } from '../../../../client/types.js'
 import type { WaitingMessage } from '../../../model/app-types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
-import { type EntityKey, keys, type RowKey, shardNumber } from '../../../model/entity/rows.js'
+import { type EntityKey, keys, parseTimerKey, type RowKey, shardNumber } from '../../../model/entity/rows.js'
 import { readEntity } from '../../base/log.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
@@ -41,7 +41,7 @@ async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGe
     for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null; ) {
       const page: RowKey[] = []
       for await (const { key } of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
-      for (const id of page.map((key) => key[3] as string)) {
+      for (const id of page.map((key) => parseTimerKey(key).id)) {
         if (!seen.has(id)) yield id
         seen.add(id)
       }

@@ -1,5 +1,12 @@
 import type { Holdfast } from '../../../../client/types.js'
-import { compareIds, keys, type RowKey, type ShardKey, type ShardRecord } from '../../../model/entity/rows.js'
+import {
+  compareIds,
+  elementsInIndex,
+  keys,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+} from '../../../model/entity/rows.js'
 import { formatLabels } from '../../../model/workflow/api/labels.js'
 import type { RunSummary } from '../../../model/workflow/api/run-types.js'
 import type { Labels, RunStatus } from '../../../model/workflow/api/types.js'
@@ -35,7 +42,7 @@ export class RunIndexReader {
   /** Returns the matches that may have no row yet. A run can appear more than once. */
   buffered(record: ShardRecord | undefined): RunSummary[] {
     const index = this.#labels.length === 0 ? 'status' : 'label'
-    const entries = record?.bufferedEntries?.filter((entry) => entry[0] === index) ?? []
+    const entries = record?.bufferedEntries?.filter(([name]) => name === index) ?? []
     return this.#matches(entries.map((entry) => this.#decode(entry.slice(1))))
   }
 
@@ -68,7 +75,7 @@ export class RunIndexReader {
     const read = async (prefix: RowKey) => {
       const entries: Entry[] = []
       const rows = this.#db.scan({ start: [...prefix, ...start], end: [...prefix, ...end], ...options })
-      for await (const { key } of rows) entries.push(this.#decode((key as RowKey).slice(2)))
+      for await (const { key } of rows) entries.push(this.#decode(elementsInIndex(key)))
       return entries
     }
     const prefixes = this.#labels.map((label) => keys.index(shard, 'label', label))

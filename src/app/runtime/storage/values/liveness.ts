@@ -7,7 +7,7 @@ import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
 import { genericWorkflow } from '../../../model/workflow/definitions/definition.js'
-import { INPUT_SCOPE, isLargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
+import { isLargeValue, parseValueKey, type ValueKey } from '../../../model/workflow/rows/large-values.js'
 import { RunFormatError } from '../../../model/workflow/rows/run-format.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
 import { readTail } from '../../base/log.js'
@@ -47,11 +47,17 @@ async function isNeededByOwner(deps: LivenessDeps, key: ValueKey): Promise<boole
     if (!hasDropped(child, key[at + 2] as number)) return true
     if (typeof child.parent?.tag !== 'object') return false
   }
-  const [workflow, id, startedAt, roundOrHash] = key
-  const root = await readRunIfPresent(deps, workflow as string, id as string)
-  if (startedAt === INPUT_SCOPE) return isLargeValue(root?.input) && root.input.$largeValue.key[3] === roundOrHash
-  if (root === undefined || root.startedAt !== startedAt) return false
-  return !hasDropped(root, roundOrHash as number)
+  const scope = parseValueKey(key)
+  const root = await readRunIfPresent(deps, scope.workflow, scope.id)
+  if (scope.kind === 'input')
+    return isLargeValue(root?.input) && isInputWithHash(root.input.$largeValue.key, scope.hash)
+  if (root === undefined || root.startedAt !== scope.startedAt) return false
+  return !hasDropped(root, scope.round)
+}
+
+function isInputWithHash(key: ValueKey, hash: string): boolean {
+  const scope = parseValueKey(key)
+  return scope.kind === 'input' && scope.hash === hash
 }
 
 /** Yields each value in a workflow's bucket, and whether no run needs it or will. The keys are those within the bucket. */
@@ -61,7 +67,8 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
     const key = [workflow, ...(entry.key as ValueKey)]
     const scope = JSON.stringify(key.slice(0, -1))
     if (scope !== last.scope) last = { scope, isNeeded: await isNeeded(deps, key) }
-    const mayBeStarting = key[2] === INPUT_SCOPE && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS
+    const mayBeStarting =
+      parseValueKey(key).kind === 'input' && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS
     yield { key: entry.key, version: entry.version, isGarbage: !last.isNeeded && !mayBeStarting }
   }
 }
