@@ -41,7 +41,11 @@ A host must be running. If the type's retention has passed, use "holdfast backup
       withCluster(context, flags, async (db) => {
         const { revision, dueTimers, dryRun } = flags
         const { app: appName, shards } = (await findTypes(db, flags, 'entity', type))[0]!
-        const tail = await readEarlierTail(db, { shard: [appName, type, shardNumber(id, shards)], id }, revision)
+        const tail = await readEarlierTail(
+          db,
+          { shard: { app: appName, type, number: shardNumber(id, shards) }, id },
+          revision,
+        )
         await warnOfConsumers(context.terminal, db, { app: appName, type })
         const options = { overwrite: revision !== undefined, includeErased: false, dueTimers, dryRun }
         const outcome = await withApp(db, appName, flags, (app) => entityRestorerOf(app)({ type, id }, tail, options))

@@ -278,7 +278,7 @@ function withEntity(
 ): Promise<void> {
   return withCluster(context, options, async (db) => {
     const { app: appName, shards } = (await findTypes(db, options, 'any', type))[0]!
-    const key: EntityKey = { shard: [appName, type, shardNumber(id, shards)], id }
+    const key: EntityKey = { shard: { app: appName, type, number: shardNumber(id, shards) }, id }
     const [{ tail, suspension }, failures] = await Promise.all([readTail(db, key), readFailures(db, key)])
     if (tail === null && suspension === null) return reportNotFound(context, { type, id })
     const exists = entityExists(tail) || suspension !== null

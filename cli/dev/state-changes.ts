@@ -154,7 +154,7 @@ function liveProblems(next: ManifestType, previous: EntityTypeRow): string[] {
 
 async function hasNewerEntity({ db, app }: DeployContext, { type, shards, schemaVersion }: ManifestType) {
   for await (const id of entityIds(db, { app, type, shards }, 'all')) {
-    const { tail } = await readTail(db, { shard: [app, type, shardNumber(id, shards)], id })
+    const { tail } = await readTail(db, { shard: { app, type, number: shardNumber(id, shards) }, id })
     if (entityExists(tail) && tail!.snapshot.schemaVersion > schemaVersion) return true
   }
   return false

@@ -62,7 +62,7 @@ export async function logSpansOf(extract: BackupExtract, selected: EntityPrefix)
   if (category !== 'entity') return []
   return Array.from({ length: shards }, (_, shard) => {
     // Without its terminator, an encoded string is a prefix of all longer ones. No UTF-8 text has the byte 0xff.
-    const start = encodeKey(keys.entity({ shard: [app, type, shard], id: idPrefix })).slice(0, -1)
+    const start = encodeKey(keys.entity({ shard: { app, type, number: shard }, id: idPrefix })).slice(0, -1)
     return { start: start as Key, end: `${start}\xff` as Key }
   })
 }
@@ -76,7 +76,7 @@ export async function* entityItems(
   const { type } = selected
   for (const [shard, span] of (await logSpansOf(extract, selected)).entries()) {
     for await (const id of idsIn(extract, span)) {
-      const key: EntityKey = { shard: [selected.app, type, shard], id }
+      const key: EntityKey = { shard: { app: selected.app, type, number: shard }, id }
       const { tail } = await tailOfRows(key, logRows(extract, key))
       if (!entityExists(tail)) continue
       yield { name: entityName(key), restore: (options) => entityRestorerOf(app)({ type, id }, tail!, options) }

@@ -91,7 +91,7 @@ class InMemoryEntity {
 
   constructor(definition: EntityDefinition, id: string) {
     this.#definition = definition
-    this.#key = { shard: ['test', definition.type, 0], id }
+    this.#key = { shard: { app: 'test', type: definition.type, number: 0 }, id }
     this.#machine = new EntityMachine(definition, this.#key, null, appLimits)
     this.#stored = encode(this.#machine.snapshot())
     this.#live = definition.live === undefined ? null : new InMemoryLive(definition, this.#key, this)

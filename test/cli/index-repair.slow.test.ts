@@ -22,7 +22,7 @@ const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster
 it('holdfast app check --repair rebuilds an index that has lost an entry', async () => {
   const index = app.index(Auction, 'byPrice')
   await openAuctions(app, 2)
-  await cluster.db.delete(indexKeys.entry([APP, 'auction'], (await index.status()).id, 1, 'a1'))
+  await cluster.db.delete(indexKeys.entry({ app: APP, type: 'auction' }, (await index.status()).id, 1, 'a1'))
   const out = expect.stringMatching(/problem: auction\/a1.*\nrepair: the index byPrice of auction is being rebuilt/)
   expect(await cli.run(['app', 'check', APP, '--repair'])).toMatchObject({ exit: 1, out })
   await index.ready()

@@ -2,7 +2,6 @@ import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
 import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import { definitionsIn } from '../../../src/app/model/entity/definition.js'
-import type { ShardKey } from '../../../src/app/model/entity/rows.js'
 import type { Change } from '../../../src/client/index.js'
 
 type State = TableState | { chips: number }
@@ -27,7 +26,7 @@ export class Ledger {
   apply(changes: readonly Change[]): void {
     const commits = changes.flatMap((change) => {
       const [[, , entityType], id, negatedRevision, ...rest] = change.key as [
-        ['$app', ...ShardKey],
+        [tag: '$app', app: string, type: string],
         unknown,
         number?,
         ...unknown[],

@@ -60,7 +60,7 @@ function* violationsOf(few: Counts, many: Counts): Generator<string> {
 async function buildAndCount(environment: Environment, name: string, entities: number) {
   const { cluster, db } = environment
   const Earlier = withoutIndex(Auction.type)
-  await db.cluster.split(keys.shardRecord([name, Auction.type, 0]))
+  await db.cluster.split(keys.shardRecord({ app: name, type: Auction.type, number: 0 }))
   const earlier = await createApp(db, { name, entities: [Earlier], timeout: 60_000, memory: { maxEntities: 5_000 } })
   await forEachConcurrently(entities, (n) => earlier.entity(Earlier, String(n)).visit(), 2_048).finally(() =>
     earlier.close(),

@@ -194,7 +194,7 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
 async function handleSlowInvocation(invocation: number, rssBytes: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(RUNNING.idStart, RUNNING.idStart + running[RUNNING.idLength]!))
   const entity: EntityKey = {
-    shard: [app, entityTypes[running[RUNNING.entityType]!]!, running[RUNNING.shardNumber]!],
+    shard: { app, type: entityTypes[running[RUNNING.entityType]!]!, number: running[RUNNING.shardNumber]! },
     id,
   }
   const input = runningInput()
@@ -207,7 +207,7 @@ async function handleSlowInvocation(invocation: number, rssBytes: number): Promi
     await provisionalWrite
     const isWritten = await writeVerdict(await connected, entity, input, isStuck ? 'stuck' : 'returned')
     if (isStuck) {
-      const subject = `${input ? `an input to ${input.handler} of ` : ''}${entity.shard[1]}/${id}`
+      const subject = `${input ? `an input to ${input.handler} of ` : ''}${entity.shard.type}/${id}`
       const consequence = input ? ' is quarantined' : ' is suspended'
       // Write directly, because a worker's console output goes through the main thread, which is blocked.
       writeSync(2, `holdfast: ${subject}${isWritten ? consequence : ''}: ${reason}\n`)

@@ -90,8 +90,8 @@ export class WatchdogThread {
 
   enter({ shard, id }: EntityKey, invocation?: Invocation): void {
     const running = this.#running
-    running[RUNNING.entityType] = this.#entityTypes.indexOf(shard[1])
-    running[RUNNING.shardNumber] = shard[2]
+    running[RUNNING.entityType] = this.#entityTypes.indexOf(shard.type)
+    running[RUNNING.shardNumber] = shard.number
     running[RUNNING.handlerEnd] = 0
     if (invocation !== undefined) this.#share(invocation)
     running[RUNNING.isFromClient] = Number(invocation !== undefined && !invocation.isScheduled)

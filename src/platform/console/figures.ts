@@ -31,7 +31,7 @@ export async function readAppFigures(db: Holdfast, mayRead: HealthQuery['mayRead
   const allApps = (await mayRead(keys.apps(''))) ? await readApps(db) : []
   const apps = await filterAsync(allApps, (app) => mayRead(keys.entityTypes(app)))
   const stored = await filterAsync(await readEntityTypes(db, apps), ({ app, type }) =>
-    mayRead(keys.shardRecord([app, type, 0])),
+    mayRead(keys.shardRecord({ app, type, number: 0 })),
   )
   const ofTypes = stored.map(async (each) => {
     const { app, type, category } = each

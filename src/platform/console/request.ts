@@ -122,7 +122,9 @@ export class ConsoleRequest {
   }
 
   async inspectableTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
-    return this.#readable(await this.storedTypes(...categories), ({ app, type }) => keys.shardRecord([app, type, 0]))
+    return this.#readable(await this.storedTypes(...categories), ({ app, type }) =>
+      keys.shardRecord({ app, type, number: 0 }),
+    )
   }
 
   /** Looks up the entity type, workflow or consumer named by the `app` and `type` parameters. */
@@ -137,7 +139,7 @@ export class ConsoleRequest {
     const { app, type, shards } = await this.storedType(category)
     const id = this.text('id')
     expectId('id', id)
-    return { shard: [app, type, shardNumber(id, shards)], id }
+    return { shard: { app, type, number: shardNumber(id, shards) }, id }
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {

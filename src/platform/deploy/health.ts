@@ -86,7 +86,7 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
     readHosts(db, [app], nowMs),
     readEntityTypes(db, [app]),
   ])
-  const isReadable = await Promise.all(allTypes.map(({ type }) => mayRead(keys.shardRecord([app, type, 0]))))
+  const isReadable = await Promise.all(allTypes.map(({ type }) => mayRead(keys.shardRecord({ app, type, number: 0 }))))
   return {
     isDeployed: hasSpec || deployedRow !== undefined,
     deployment: hasSpec ? await readAppStatus(db, app, nowMs) : null,

@@ -84,7 +84,7 @@ async function listOpenRuns({ db, app }: AppStore): Promise<OpenRun[]> {
 
 async function readIfPresent({ db, app }: AppStore, { workflow, id }: OpenRun): Promise<RunState | null> {
   try {
-    return await readRun(db, { shard: [app, workflow.type, shardNumber(id, workflow.shards)], id })
+    return await readRun(db, { shard: { app, type: workflow.type, number: shardNumber(id, workflow.shards) }, id })
   } catch (error) {
     if (error instanceof RejectedError || error instanceof RunFormatError) return null
     throw error

@@ -109,7 +109,7 @@ class ReplayCheck {
   async #maybeReplay({ app, type, shards }: StoredEntityType, id: string): Promise<boolean> {
     const { db } = this.#context
     await this.#pause()
-    const key = { shard: [app, type, shardNumber(id, shards)] as const, id }
+    const key = { shard: { app, type, number: shardNumber(id, shards) }, id }
     const run = await readRun(db, key).catch(skipOtherFormat)
     if (run === undefined) return false
     const own = run.function && functionNodeOf(run)

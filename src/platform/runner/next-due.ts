@@ -96,7 +96,8 @@ export class DueReader {
     const record = await this.#db.get<ShardRecord>(keys.shardRecord(shard))
     if (record === undefined) return null
     const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs}`
-    const known = this.#shards.get(shard.join())
+    const name = `${shard.type}/${shard.number}`
+    const known = this.#shards.get(name)
     if (known?.stamp === stamp) return known
     const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
     const [timer, isBusy, expiring, ...ended] = await Promise.all([
@@ -114,7 +115,7 @@ export class DueReader {
     )
     const oldestMs = Math.min(...[expiring, ...ended].flatMap((entry) => entry?.ms ?? []))
     const work = { stamp, due, oldestMs }
-    this.#shards.set(shard.join(), work)
+    this.#shards.set(name, work)
     return work
   }
 

@@ -127,7 +127,7 @@ it.each([false, true])('records spans and stores their context only with tracing
   const name = `tracing-${tracing}`
   const app = await open({ name, tracing, modules: [checkout] })
   await inSpan('caller', () => app.start(checkout, undefined, { id: 'a' }))
-  const commit = await cluster.db.get(keys.commit({ shard: [name, 'checkout', 0], id: 'a' }, 1))
+  const commit = await cluster.db.get(keys.commit({ shard: { app: name, type: 'checkout', number: 0 }, id: 'a' }, 1))
   expect(JSON.stringify(commit).includes('traceparent')).toBe(tracing)
   expect(exporter.getFinishedSpans()).toHaveLength(tracing ? 2 : 1)
 })

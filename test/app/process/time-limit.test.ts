@@ -8,7 +8,7 @@ import { cloneValue, decode, encode } from '../../../src/app/model/entity/values
 import { Interrupter } from '../../../src/app/process/time-limit.js'
 
 const STOPPED_CLOCK = { monotonicMs: () => 0 }
-const key = { shard: ['test', 'counter', 0], id: 'a' } as const
+const key = { shard: { app: 'test', type: 'counter', number: 0 }, id: 'a' } as const
 
 function forever(action: () => unknown = () => {}): void {
   for (;;) action()

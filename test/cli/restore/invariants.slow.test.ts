@@ -31,7 +31,8 @@ const ROWS = {
   "a bucket's head": () => ['files', 'heads', 'string', 'acme/catalog.csv'],
   "a bucket's part": () => ['files', 'parts', upload, 1],
   "a bucket's upload record": () => ['files', 'uploads', upload],
-  "an entity's commit": () => keys.commit({ shard: ['shop', 'cart', shardNumber('acme:ann', 4)], id: 'acme:ann' }, 3),
+  "an entity's commit": () =>
+    keys.commit({ shard: { app: 'shop', type: 'cart', number: shardNumber('acme:ann', 4) }, id: 'acme:ann' }, 3),
   "an app's registry": () => keys.entityTypes('shop', 'cart'),
 }
 

@@ -80,9 +80,9 @@ describe('a key permission', () => {
 it('an app permission covers the rows that it needs, and no others', () => {
   const rows = [
     keys.hosts('a', 'h'),
-    keys.shardRecord(['a', 'k', 0]),
-    keys.shardRecord(['a', 'kk', 0]),
-    keys.shardRecord(['ab', 'k', 0]),
+    keys.shardRecord({ app: 'a', type: 'k', number: 0 }),
+    keys.shardRecord({ app: 'a', type: 'kk', number: 0 }),
+    keys.shardRecord({ app: 'ab', type: 'k', number: 0 }),
     keys.apps('b'),
   ]
   const reach = (permission: string, verb: 'read' | 'write') =>

@@ -30,7 +30,7 @@ it('a host reports calls, tasks, and stored work that needs attention', async ()
   await host.entity(List, 'c').ring('bomb', 0)
   await host.entity(List, 'a').tell('b', 'reject', [1, 2])
   for (const id of ['a', 'b', 'c']) await host.entity(Box, id).add()
-  await fixture.root.put(keys.index(['app', 'list', 0], 'suspended', 'not in memory'), null)
+  await fixture.root.put(keys.index({ app: 'app', type: 'list', number: 0 }, 'suspended', 'not in memory'), null)
   const expected = [
     'calls_total{type="box",outcome="ok"} 3',
     'calls_total{type="list",outcome="rejected"} 2',

@@ -333,7 +333,10 @@ function consoleRows(): Row[] {
 
 /** Discarding a dead letter that does not exist is only a read, so each attempt needs one to discard. */
 async function storeDeadLetter(): Promise<void> {
-  const sender = { shard: ['app', 'box', shardNumber('x', definitionOf(Box).shards)], id: 'x' } as const
+  const sender = {
+    shard: { app: 'app', type: 'box', number: shardNumber('x', definitionOf(Box).shards) },
+    id: 'x',
+  } as const
   const message = { id: 'box/x#1.0', type: 'box', to: 'y', name: 'add', args: [], issuedAt: 0 }
   const db = await fixture.as('user-root')
   await db.put(deadLetterKey(sender, parseMessageId(message.id)), { message, code: 'TEST', reason: 'a test' })

@@ -638,7 +638,7 @@ describe('dead-lettered messages', () => {
   describe('whose outcome is unknown', () => {
     let ids: string[]
     beforeAll(async () => {
-      const prefix = keys.index(['shop', 'list', shardNumber('a', 4)], 'deadLetters')
+      const prefix = keys.index({ app: 'shop', type: 'list', number: shardNumber('a', 4) }, 'deadLetters')
       const rows = await take(2, cluster.db.scan<DeadLetterMessage>({ prefix }))
       for (const { key, value } of rows)
         await cluster.db.put(key, { ...value, code: 'OUTCOME_UNKNOWN' }, { codec: 'msgpack' })

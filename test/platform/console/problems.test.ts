@@ -148,7 +148,7 @@ it('a self-managed app counts its hosts, and says when due work has none', () =>
   }))
 
 describe('a failing timer', () => {
-  const lobby = { shard: ['test', 'room', shardNumber('lobby', 4)], id: 'lobby' } as const
+  const lobby = { shard: { app: 'test', type: 'room', number: shardNumber('lobby', 4) }, id: 'lobby' } as const
   const withFailingTimer = (body: (fixture: Fixture) => Promise<void>) =>
     scenario({ modules }, async (fixture) => {
       await causes.timer(fixture.app)

@@ -149,7 +149,7 @@ describe('taking a job reads few deleted records', () => {
 
   it("from an app's timer index", async () => {
     const queues = await Queues.start()
-    const shard: ShardKey = ['app', 'type', 0]
+    const shard: ShardKey = { app: 'app', type: 'type', number: 0 }
     const timerAt = (index: number) => appKeys.index(shard, 'timers', 1_000 + index, 'id') as KeyInput
     await queues.drain(timerAt)
     const due = { start: appKeys.index(shard, 'timers'), end: appKeys.index(shard, 'timers', 1e9) } as ScanOptions

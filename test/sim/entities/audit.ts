@@ -26,7 +26,7 @@ export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> 
   for (const [name, log] of ledger.logs) {
     for (const problem of [...auditLog(log), ...auditUpgrades(log), ...auditTimes(log, plan)])
       yield `${name}: ${problem}`
-    if (log.key.shard[1] === 'register') continue
+    if (log.key.shard.type === 'register') continue
     for (const [revision, { state }] of log.snapshots) {
       const matchesReplay = isDeepStrictEqual(
         ((state as Account | null) ?? newAccount()).shown,
@@ -41,7 +41,7 @@ export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> 
 export function* auditMessages(ledger: Ledger): Generator<string> {
   let surplus = 0
   for (const [name, { key, commits }] of ledger.logs) {
-    if (key.shard[1] === 'register') continue
+    if (key.shard.type === 'register') continue
     surplus += ledger.shownBy(name).at(-1)!.balance - OPENING_BALANCE
     const discarded = new Set(commits.flatMap(({ settled, isDiscarded }) => (isDiscarded ? [settled] : [])))
     const lastAt = new Map<string, number>()
@@ -82,7 +82,7 @@ function isTrimmedSince(commits: readonly LedgerCommit[], sinceMs: number): bool
 function isAnyPurgedSince({ logs }: Ledger, type: string, sinceMs: number): boolean {
   const endsPurgedLog = ({ timeMs, trimmedMs }: LedgerCommit, at: number, commits: readonly LedgerCommit[]) =>
     timeMs >= sinceMs && Number.isFinite(trimmedMs) && (at === commits.length - 1 || commits[at + 1]!.isFirst)
-  return [...logs.values()].some(({ key, commits }) => key.shard[1] === type && commits.some(endsPurgedLog))
+  return [...logs.values()].some(({ key, commits }) => key.shard.type === type && commits.some(endsPurgedLog))
 }
 
 function* auditShardRecords(shardRecords: readonly ShardRecord[]): Generator<string> {

@@ -1,13 +1,13 @@
 import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
-import type {
-  DeadLetterMessage,
-  EntityKey,
-  RowKey,
-  ShardKey,
-  ShardRecord,
-  Snapshot,
+import {
+  type DeadLetterMessage,
+  type EntityKey,
+  entityName,
+  type RowKey,
+  type ShardRecord,
+  type Snapshot,
+  shardOfRow,
 } from '../../../src/app/model/entity/rows.js'
-import { entityName } from '../../../src/app/model/entity/rows.js'
 import { decode } from '../../../src/app/model/entity/values.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'
@@ -75,12 +75,10 @@ export class Ledger {
   }
 
   #addRow(stored: Key): void {
-    const [[, ...shard], id, ...rest] = decodeKey(stored) as unknown as [
-      ['$app', ...ShardKey],
-      (string | [string])?,
-      ...RowKey,
-    ]
-    if (shard[1] === undefined) return
+    const key = decodeKey(stored) as RowKey
+    const shard = shardOfRow(key)
+    const [, id, ...rest] = key as [unknown, (string | [string])?, ...RowKey]
+    if (shard.type === undefined) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!
     if (id === undefined) this.shardRecords.push(records.map((record) => decode<ShardRecord>(record.value!)))
@@ -88,7 +86,7 @@ export class Ledger {
     else if (value === null) return
     else if (typeof id === 'string') this.suspended.push({ shard, id })
     else if (id[0] === 'deadLetters') this.deadLetters.set(decode<DeadLetterMessage>(value).message.id, decode(value))
-    else if (id[0] === 'timers') this.inTimerIndex.push(`${shard[1]}/${rest[1]}`)
+    else if (id[0] === 'timers') this.inTimerIndex.push(`${shard.type}/${rest[1]}`)
   }
 
   #addLogRow(key: EntityKey, [negatedRevision, isSnapshot]: RowKey, [first, ...later]: readonly StateRecord[]): void {

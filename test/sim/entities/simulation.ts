@@ -164,7 +164,7 @@ class Run {
       const ledger = new Ledger(world.cluster)
       const outstanding = [
         ...(this.#callers.isWaiting ? ['a call has not ended'] : []),
-        ...ledger.suspended.map(({ shard, id }) => `${shard[1]}/${id} is suspended`),
+        ...ledger.suspended.map(({ shard, id }) => `${shard.type}/${id} is suspended`),
         ...pendingWorkIn(ledger),
         ...this.#watchers.flatMap((watcher) => [...watcher.lag(ledger)]),
       ]

@@ -6,7 +6,7 @@ import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from '../workflows/graphs.js'
 
 const ROUNDS = 5
-const SHARD = [APP, 'brief', 0] as const
+const SHARD = { app: APP, type: 'brief', number: 0 }
 
 /** A function with several rounds and a retention of one second. It must not accumulate rows, or leave any behind. */
 export class CleanupWorkload {

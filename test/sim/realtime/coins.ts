@@ -42,7 +42,7 @@ export class CoinWorkload implements Workload {
 
   constructor(world: World) {
     this.#world = world
-    this.#key = { shard: [APP, 'match', shardNumber('final', world.plan.shards)], id: 'final' }
+    this.#key = { shard: { app: APP, type: 'match', number: shardNumber('final', world.plan.shards) }, id: 'final' }
   }
 
   definitions(version: 1 | 2): readonly object[] {

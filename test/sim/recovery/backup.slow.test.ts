@@ -371,7 +371,7 @@ describe('an app', () => {
   })
 
   it('commits the sending, delivery and acknowledgement of a message at increasing versions, despite clock skew', async () => {
-    const shardKeys = upTo(SHARDS).map((n) => encodeKey(keys.shardRecord(['test', 'list', n - 1])))
+    const shardKeys = upTo(SHARDS).map((n) => encodeKey(keys.shardRecord({ app: 'test', type: 'list', number: n - 1 })))
     const { cluster } = await startCluster({ splitAt: shardKeys })
     const hosts = new SimHosts(cluster)
     const { core } = cluster.clientCore()
@@ -382,7 +382,7 @@ describe('an app', () => {
           .find((id) => shardNumber(id, SHARDS) === shard)!,
     )
     const commitOf = (id: string, back: number) => {
-      const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, SHARDS)], id }))
+      const key = encodeKey(keys.entity({ shard: { app: 'test', type: 'list', number: shardNumber(id, SHARDS) }, id }))
       const versions = cluster.records
         .keysWithPrefix(key)
         .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))

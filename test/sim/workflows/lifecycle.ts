@@ -113,7 +113,10 @@ export class LifecycleWorkload {
       return [`the consumer of visits has ${JSON.stringify({ lag, missed, deadLetters })}`]
     // With the production period, the run ends before the first cleaning pass.
     if (!('timerIndexPeriodMs' in this.#world.plan.limits)) return []
-    for await (const { key } of this.#db.scan({ prefix: keys.shardRecord([APP, 'visit', 0]), keysOnly: true }))
+    for await (const { key } of this.#db.scan({
+      prefix: keys.shardRecord({ app: APP, type: 'visit', number: 0 }),
+      keysOnly: true,
+    }))
       if ((key as RowKey).length > 1) return [`the row ${JSON.stringify(key)} has not been purged`]
     return []
   }

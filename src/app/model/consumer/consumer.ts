@@ -132,5 +132,5 @@ export function isConsumer(definition: EntityDefinition): definition is Consumer
 
 /** Returns where an entity of a consumer's source is stored. */
 export function sourceEntity(app: string, { type, shards }: EntityDefinition, id: string): EntityKey {
-  return { shard: [app, type, shardNumber(id, shards)], id }
+  return { shard: { app, type, number: shardNumber(id, shards) }, id }
 }

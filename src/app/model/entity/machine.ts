@@ -320,7 +320,7 @@ export class EntityMachine {
   get timerIndexUpdateAtMs(): number {
     const { timerIndexPeriodMs } = this.limits
     const atMs = this.#pending.timerIndexUpdateAtMs(timerIndexPeriodMs)
-    return atMs === 0 ? 0 : atMs + Math.floor((timerIndexPeriodMs * this.key.shard[2]) / this.definition.shards)
+    return atMs === 0 ? 0 : atMs + Math.floor((timerIndexPeriodMs * this.key.shard.number) / this.definition.shards)
   }
 
   // The steps, by their cause. Those of operators are in repairs.ts.

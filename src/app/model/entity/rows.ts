@@ -68,7 +68,13 @@ import type { Message } from './types.js'
 import { encode } from './values.js'
 
 /** Identifies a shard: the unit of ownership and of write batching. Entities are assigned to shards by hash. */
-export type ShardKey = readonly [app: string, type: string, shard: number]
+export interface ShardKey {
+  readonly app: string
+  readonly type: string
+  /** From 0 to the type's number of shards, exclusive. */
+  readonly number: number
+}
+
 export type RowKey = readonly TupleElement[]
 
 /** Where an entity is stored. */
@@ -329,14 +335,19 @@ export type ShardIndex =
   | 'failedCommits'
   | 'rows'
 
+/** Returns the first element of all keys of a shard, which the table at the top calls `S`. */
+function keyGroupOf({ app, type, number }: ShardKey): RowKey {
+  return [APP_KEY_TAG, app, type, number]
+}
+
 /** Builds the keys that are listed at the top of this file. The functions after it parse them. */
 export const keys = {
-  shardRecord: (shard: ShardKey): RowKey => [[APP_KEY_TAG, ...shard]],
+  shardRecord: (shard: ShardKey): RowKey => [keyGroupOf(shard)],
   /** The key of the entity's `Suspension`, and the prefix of its log. */
-  entity: ({ shard, id }: EntityKey): RowKey => [[APP_KEY_TAG, ...shard], id],
-  commit: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision],
-  snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
-  index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
+  entity: ({ shard, id }: EntityKey): RowKey => [keyGroupOf(shard), id],
+  commit: ({ shard, id }: EntityKey, revision: number): RowKey => [keyGroupOf(shard), id, -revision],
+  snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [keyGroupOf(shard), id, -revision, 'state'],
+  index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [keyGroupOf(shard), [index], ...rest],
   ...appKeys,
   hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
   heartbeat: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'heartbeats', name],
@@ -352,14 +363,15 @@ export const keys = {
    * The key includes the source and partition count because the row is written before the `EntityTypeRow`, and a
    * competing definition with other settings may still win the registration.
    */
-  origin([app, consumer, partition]: ShardKey, source: string, partitions: number): RowKey {
+  origin({ app, type: consumer, number: partition }: ShardKey, source: string, partitions: number): RowKey {
     return [[APP_KEY_TAG, app], 'origins', consumer, source, partitions, partition]
   },
 }
 
 /** The shard that a row belongs to. For a row of the app as a whole, the result has no entity type or number. */
 export function shardOfRow(key: RowKey): ShardKey {
-  return (key[0] as RowKey).slice(1) as unknown as ShardKey
+  const [[, app, type, number]] = key as [[string, string, string, number]]
+  return { app, type, number }
 }
 
 /** Returns the index that a row of a shard belongs to, or null for the shard's record and the rows of its logs. */
@@ -453,7 +465,7 @@ export function parseBlockingHandlerKey(key: ScannedKey): { type: string; handle
 
 /** Returns `type/id`, the name of an entity in messages and logs. */
 export function entityName({ shard, id }: EntityKey): string {
-  return `${shard[1]}/${id}`
+  return `${shard.type}/${id}`
 }
 
 /** Compares entity ids in the order of their keys, that is by UTF-8 bytes. */

@@ -34,7 +34,7 @@ export class ConsumerClient implements ConsumerHandle {
     expectArgument('the prefix', prefix, 'an array')
     for (const shard of shardsOf(await this.#registration())) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
-        yield { partition: shard[2], key: elementsInIndex(key), value }
+        yield { partition: shard.number, key: elementsInIndex(key), value }
       }
     }
   }
@@ -73,7 +73,7 @@ export class ConsumerClient implements ConsumerHandle {
   async #callAllPartitions(command: CommandCall): Promise<void> {
     const stored = await this.#registration()
     await Promise.all(
-      shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), command)),
+      shardsOf(stored).map(({ number: partition }) => this.#call(partitionId(partition, stored.shards), command)),
     )
   }
 

@@ -33,7 +33,7 @@ export async function repairDeadLetter(
   const request = { op, ...parseMessageId(messageId) }
   const { type, id } = request
   const { app, shards } = await requireSenderType(context, type)
-  const key = deadLetterKey({ shard: [app, type, shardNumber(id, shards)], id }, request)
+  const key = deadLetterKey({ shard: { app, type, number: shardNumber(id, shards) }, id }, request)
   const stored = await context.db.get<DeadLetterMessage>(key)
   if (stored === undefined) return false
   if (op === 'resend' && stored.code === 'OUTCOME_UNKNOWN' && !options.force) throw mayRunTwice(stored)

@@ -58,7 +58,7 @@ export function entityRestorer(context: AppContext): EntityRestorer {
 /** Implements `App.deleteEntity`. */
 export async function deleteEntity(context: AppContext, { type, id }: EntityAddress): Promise<boolean> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
-  const { tail, suspension } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
+  const { tail, suspension } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
   if (!entityExists(tail) && suspension === null) return false
   // The request names the revision that was seen, so that a retry cannot delete an entity that was created since.
   const request = { op: 'delete', type, id, revision: tail?.revision ?? 0 } as const

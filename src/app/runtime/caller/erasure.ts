@@ -14,7 +14,7 @@ const POLL_BACKOFF = { initialMs: 20, maxMs: 500 }
 /** Implements `App.eraseHistory`. */
 export async function eraseHistory(context: AppContext, { type, id }: EntityAddress): Promise<void> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
-  const { tail } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
+  const { tail } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
   const request = { op: 'eraseHistory', type, id, revision: tail?.revision ?? 0 } as const
   await untilUnobstructed(context, `the history of ${type}/${id} was not erased`, () =>
     requestErasure(context, request),

@@ -26,7 +26,7 @@ export async function discardOutbox(
   if (!isId(receiverType) || (receiverId !== null && !isId(receiverId)))
     throw invalidArgument('to', options.to, "a type or one receiver, as in 'inbox' or 'inbox/ann'")
   const { app, shards } = await requireSenderType(context, type)
-  const { tail } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
+  const { tail } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
   if (tail === null) return 0
   const request: DiscardMessagesRequest = {
     op: 'discardMessages',

@@ -74,7 +74,7 @@ class TreeDeletion {
       await this.#deleteAll(first, this.#loggedChildren(stored))
       if (first === this.#top && this.#hasGap) await this.#deleteAll(first, this.#indexedRelatives())
       const { revision, timeMs } = stored.tail
-      return requestErasure(context, { op: 'deleteRun', type: key.shard[1], id: key.id, revision, timeMs })
+      return requestErasure(context, { op: 'deleteRun', type: key.shard.type, id: key.id, revision, timeMs })
     })
   }
 
@@ -100,7 +100,8 @@ class TreeDeletion {
       for (const { type, to } of sends.filter(({ name }) => name === 'startChild')) {
         if (!directory.entityTypes.has(type)) await directory.refresh()
         const row = directory.entityTypes.get(type)
-        if (row?.category === 'workflow') yield { shard: [directory.app, type, shardNumber(to, row.shards)], id: to }
+        if (row?.category === 'workflow')
+          yield { shard: { app: directory.app, type, number: shardNumber(to, row.shards) }, id: to }
       }
     }
     if (oldestRevision !== 1) this.#hasGap = true
@@ -116,7 +117,7 @@ class TreeDeletion {
       if (category !== 'workflow') continue
       const workflow = { app: directory.app, type, shards }
       const records = await readShardRecords(db, workflow)
-      for (const shard of shardsOf(workflow).filter(([, , number]) => records[number]?.counts !== undefined)) {
+      for (const shard of shardsOf(workflow).filter(({ number }) => records[number]?.counts !== undefined)) {
         for await (const { key } of db.scan({ prefix: keys.index(shard, 'descendants', root), keysOnly: true }))
           yield { shard, id: parseDescendantKey(key).id }
       }
@@ -132,13 +133,13 @@ class TreeDeletion {
 function descendsFrom({ key, run }: StoredRun, { key: ancestor }: StoredRun): boolean {
   if (run === undefined) return key.id.startsWith(CHILD_ID_PREFIX)
   const scope = run.parentScope ?? []
-  return scope.some((element, at) => element === ancestor.shard[1] && scope[at + 1] === ancestor.id)
+  return scope.some((element, at) => element === ancestor.shard.type && scope[at + 1] === ancestor.id)
 }
 
 async function readStoredRun({ db, limits }: AppContext, key: EntityKey): Promise<StoredRun | null> {
   const { tail } = await readEntity(db, key)
   if (tail === null) return null
-  const machine = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, limits)
+  const machine = new EntityMachine(genericWorkflow(key.shard.type), key, tail, limits)
   const { run } = machine.state as RunEntityState
   return { key, tail, run, obstacle: deletionObstacle(machine) }
 }

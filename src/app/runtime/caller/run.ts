@@ -366,6 +366,6 @@ export class RunHandle implements Run {
   async #key(): Promise<EntityKey> {
     const { workflow, id } = this
     const { shards } = await requireEntityType(this.#context, 'workflow', workflow)
-    return { shard: [this.#context.directory.app, workflow, shardNumber(id, shards)], id }
+    return { shard: { app: this.#context.directory.app, type: workflow, number: shardNumber(id, shards) }, id }
   }
 }

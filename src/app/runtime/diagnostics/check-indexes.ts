@@ -69,7 +69,7 @@ export class IndexCheck {
   addEntity({ shard, id }: EntityKey, checked: CheckedState | null): void {
     const recorded = this.#recorded.get(id)
     this.#recorded.delete(id)
-    const progress = this.#shards[shard[2]]
+    const progress = this.#shards[shard.number]
     if (checked === null || progress === undefined || !this.#wasIndexedAs(checked, progress)) return
     const { catalog, report, type } = this.#deps
     for (const index of catalog.indexes) {
@@ -115,7 +115,7 @@ export class IndexCheck {
 
   async #checkReadiness(index: RegisteredIndex): Promise<void> {
     const { view, type, report } = this.#deps
-    const rows = await view.getMany(shardsOf(type).map((shard) => indexKeys.readiness(shard, index.id, shard[2])))
+    const rows = await view.getMany(shardsOf(type).map((shard) => indexKeys.readiness(shard, index.id, shard.number)))
     for (const [number, progress] of this.#shards.entries()) {
       const isReady = progress?.ready.includes(index.id) ?? false
       if (isReady !== (rows[number] !== undefined))
@@ -146,12 +146,12 @@ export class IndexCheck {
   async #findStrayRows(index: RegisteredIndex, expectedCount: number): Promise<void> {
     const { view } = this.#deps
     const { app, type, shards } = this.#deps.type
-    const { start, end } = entrySpan([app, type], index.id, [])
+    const { start, end } = entrySpan({ app, type }, index.id, [])
     const span = { start: decodeKey(start), end: decodeKey(end) }
     if ((await view.count(span)) === expectedCount) return
     for await (const page of pagesOf(view, span)) {
       const ids = page.map(({ key }) => parseEntryKey(key).id)
-      const entities = ids.map((id): EntityKey => ({ shard: [app, type, shardNumber(id, shards)], id }))
+      const entities = ids.map((id): EntityKey => ({ shard: { app, type, number: shardNumber(id, shards) }, id }))
       const recorded = await view.getMany<Entries>(entities.map((entity) => indexKeys.entriesOf(entity, index.id)))
       for (const [at, { key, value }] of page.entries()) {
         const isRecorded = entryRows(entities[at]!, index, recorded[at] ?? NO_ENTRIES).has(encodeTuple(key as RowKey))

@@ -90,7 +90,10 @@ export class RunLinkCheck {
   async #read(name: string): Promise<StoredRun> {
     const [type = ''] = name.split('/', 1)
     const id = name.slice(type.length + 1)
-    const key: EntityKey = { shard: [this.#app, type, shardNumber(id, this.#types.get(type)?.shards ?? 1)], id }
+    const key: EntityKey = {
+      shard: { app: this.#app, type, number: shardNumber(id, this.#types.get(type)?.shards ?? 1) },
+      id,
+    }
     const { tail } = await readEntity(this.#db, key)
     const { state, pending } = new EntityMachine(genericWorkflow(type), key, tail, appLimits)
     return { name, ...(state as RunEntityState), messages: [...pending.messages.values()] }

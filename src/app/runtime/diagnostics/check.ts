@@ -152,10 +152,10 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
     }
     for await (const row of view.scan({ ...span, reverse: true })) {
       const key = shardOfRow(row.key as RowKey)
-      const [, type, number] = key
+      const { type, number } = key
       const stored = entityTypes.get(type)
       if (stored === undefined || (number as unknown) === INDEX_TAG) continue
-      if (shard?.key[1] !== type || shard.key[2] !== number) {
+      if (shard?.key.type !== type || shard.key.number !== number) {
         shard?.finish()
         const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
         shard = new ShardCheck(key, {
@@ -273,9 +273,13 @@ class ShardCheck {
     for (const id of this.#journals.remainingIds) this.#report('problems', id, 'it has a journal, but no log')
     for (const id of this.#intents.remainingIds) this.#report('problems', id, 'it has an intent row, but no log')
     const indexProblems = this.#inOtherFormat.size > 0 ? [] : this.#runIndexes.finish(this.#record)
-    for (const problem of indexProblems) this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
+    for (const problem of indexProblems) this.#report('problems', '*', `shard ${this.key.number} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
-      this.#report('problems', '*', `shard ${this.key[2]} has rows that were written without updating the shard record`)
+      this.#report(
+        'problems',
+        '*',
+        `shard ${this.key.number} has rows that were written without updating the shard record`,
+      )
     }
   }
 
@@ -367,7 +371,7 @@ class ShardCheck {
     const wakeAt = this.#timerIndex.get(id) ?? null
     const firstMs = pending?.requiredWakeAt(1) ?? null
     this.#timerIndex.delete(id)
-    if (shardNumber(id, shards) !== this.key[2]) report(`it does not belong in shard ${this.key[2]}`)
+    if (shardNumber(id, shards) !== this.key.number) report(`it does not belong in shard ${this.key.number}`)
     if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
     if (listing !== null) this.#runIndexes.expect(id, listing)
     else if (this.#listed.delete(id) !== log.exists)
@@ -398,7 +402,7 @@ class ShardCheck {
     if (loadError !== undefined) this.#report('warnings', id, loadError)
     if (log.exists) result.entities++
     onEntity?.({
-      type: this.key[1],
+      type: this.key.type,
       id,
       exists: log.exists,
       revision,

@@ -165,7 +165,7 @@ async function findSuspended(query: ProblemQuery, type: RegisteredType, records:
   const { first, ...counted } = await countRows(query, type, records, 'suspended')
   if (first === undefined) return []
   const { id } = parseIdIndexKey(first)
-  const shard: ShardKey = [type.app, type.type, shardNumber(id, type.shards)]
+  const shard: ShardKey = { app: type.app, type: type.type, number: shardNumber(id, type.shards) }
   const suspension = await query.db.get<Suspension>(keys.entity({ shard, id }))
   return [{ kind: 'suspended', ...counted, id, cause: suspension?.reason ?? 'it has just been resumed' }]
 }
@@ -265,7 +265,7 @@ async function countRows(
 
 /** Yields the shards that have ever been claimed, in groups that may be read concurrently. */
 function* usedShards({ signal }: ProblemQuery, type: RegisteredType, records: Records): Generator<ShardKey[]> {
-  const shards = shardsOf(type).filter(([, , number]) => records[number] !== undefined)
+  const shards = shardsOf(type).filter(({ number }) => records[number] !== undefined)
   while (shards.length > 0) {
     signal?.throwIfAborted()
     yield shards.splice(0, CONCURRENT_SHARDS)

@@ -19,7 +19,7 @@ export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, c
     for (const entry of record?.bufferedEntries ?? []) if (entry[0] === 'status') add(decodeIndexEntry(entry))
   const prefixes = shardsOf(workflow)
     .flatMap((shard) =>
-      OPEN_STATUSES.filter((status) => records[shard[2]]?.counts?.[status]).map((status) =>
+      OPEN_STATUSES.filter((status) => records[shard.number]?.counts?.[status]).map((status) =>
         keys.index(shard, 'status', status),
       ),
     )

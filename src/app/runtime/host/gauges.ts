@@ -53,7 +53,7 @@ export class HostGauges implements GaugeSource {
     const samples: Sample<StoredGauge>[] = []
     for (const [type, row] of entityTypes) {
       const stored = { app, type, ...row }
-      const shards = shardsOf(stored).filter(([, , index]) => router.hostOf(type, index) === owner)
+      const shards = shardsOf(stored).filter(({ number }) => router.hostOf(type, number) === owner)
       while (shards.length > 0) {
         const reads = shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(shard))
         samples.push(...(await Promise.all(reads)).flat())
@@ -74,7 +74,7 @@ export class HostGauges implements GaugeSource {
 
   async #readShard(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
     const { definitions, ports } = this.#owner
-    const [, type] = shard
+    const { type } = shard
     const suspended = ['suspended_entities', await this.#count(shard, 'suspended'), type] as const
     if (definitions.get(type)?.category !== 'workflow') {
       const limits = type === LIMITER.type ? await this.#readLimits(shard) : []
@@ -90,7 +90,7 @@ export class HostGauges implements GaugeSource {
    */
   async #readLimits(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
     const { ports, shards } = this.#owner
-    const owned = [...shards].find(({ key }) => key[1] === shard[1] && key[2] === shard[2])
+    const owned = [...shards].find(({ key }) => key.type === shard.type && key.number === shard.number)
     const samples: Sample<StoredGauge>[] = []
     for (const row of await readIndexKeys(ports.db, shard, 'all')) {
       const { id } = parseIdIndexKey(row)

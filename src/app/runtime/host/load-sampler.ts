@@ -54,6 +54,6 @@ export class LoadSampler {
   hasHandedOver(): boolean {
     const { shards, router } = this.#owner
     // A stopping host ranks below all others, so it comes first only for a shard that has no other candidate.
-    return [...shards].every(({ key: [, type, index] }) => router.ranking(type, index)[0] === this.#owner)
+    return [...shards].every(({ key }) => router.ranking(key.type, key.number)[0] === this.#owner)
   }
 }

@@ -127,7 +127,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
       const slots = Array.from({ length: definition.shards }, (_, index): ShardSlot => {
-        const key = [router.directory.app, type, index] as const
+        const key = { app: router.directory.app, type, number: index }
         return {
           definition,
           key,
@@ -194,7 +194,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   /** Called when a claim has ended. `error` is null if the shard was released in an orderly way. */
   onEnded(shard: Shard, error: unknown): void {
     const { clock, logger, random } = this.ports
-    const [, type, index] = shard.key
+    const { type, number: index } = shard.key
     const slot = this.#slots.get(type)![index]!
     slot.shard = null
     this.shards.delete(shard)
@@ -241,7 +241,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     if (slot.shard !== null) return slot.shard
     slot.incoming ??= new IncomingHandover(this, slot.key, () => {
       slot.incoming = null
-      if (this.router.hostOf(slot.key[1], slot.key[2]) !== this) return null
+      if (this.router.hostOf(slot.key.type, slot.key.number) !== this) return null
       this.#claims++
       slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${this.#claims}`)
       slot.shard.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
@@ -262,7 +262,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   /** Whether the shard is assigned to another host, and that host is reachable. */
   #hasSuccessor({ key }: Shard): boolean {
-    const host = this.router.hostOf(key[1], key[2])
+    const host = this.router.hostOf(key.type, key.number)
     return host instanceof HostLink && host.state === 'up'
   }
 
@@ -303,7 +303,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   /** Claims the shard if it is assigned to this host and has work due soon. Also detects that a claim has been lost. */
   async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
-    const [, type, index] = slot.key
+    const { type, number: index } = slot.key
     const owned = slot.shard?.phase === 'owned' ? slot.shard : null
     const record = await read
     const isMine = () => this.router.hostOf(type, index) === this

@@ -511,6 +511,6 @@ export class Activation implements ActiveEntity {
 
 function suspendedFailure(key: EntityKey, { reason }: Suspension): Failure {
   const name = entityName(key)
-  const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${key.shard[0]}`
+  const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${key.shard.app}`
   return failure({ code: 'SUSPENDED', message: `${name} is suspended: ${reason}. ${advice}` })
 }

@@ -69,7 +69,7 @@ export function outboxFull({ key, pending }: EntityMachine, receiver: Receiver):
   const { limitingName, count } = describeBacklog(pending.queues, receiver)
   const sender = entityName(key)
   const problem = `${sender} cannot send to ${receiverName(receiver)} now, because ${count} of its messages wait for ${limitingName}`
-  const advice = `retry later, and check that the receiver has a host and is not suspended. See: holdfast outbox list ${sender} --app ${key.shard[0]}`
+  const advice = `retry later, and check that the receiver has a host and is not suspended. See: holdfast outbox list ${sender} --app ${key.shard.app}`
   return failure({ code: 'OVERLOADED', message: `${problem}; ${advice}` })
 }
 

@@ -8,7 +8,7 @@ import type { AppPorts } from '../base/ports.js'
 
 export async function recordBlockingHandler(
   db: Holdfast,
-  [app, type]: ShardKey,
+  { app, type }: ShardKey,
   { handler, ttlMs }: { handler: string; ttlMs: number },
 ): Promise<void> {
   await db.put(keys.blockingHandlers(app, type, handler), true, { ttl: ttlMs, codec: 'msgpack' })
@@ -17,7 +17,7 @@ export async function recordBlockingHandler(
 /** Lists a handler until the returned function is called. The unique `token` keeps other entries for it intact. */
 export async function recordSuspectedHandler(
   db: Holdfast,
-  [app, type]: ShardKey,
+  { app, type }: ShardKey,
   { handler, ttlMs, token }: { handler: string; ttlMs: number; token: string },
 ): Promise<() => Promise<unknown>> {
   const key = keys.blockingHandlers(app, type, handler, token)

@@ -22,7 +22,7 @@ export interface RetentionHold {
 export async function readRetentionHolds({ host, key, definition }: ShardServices): Promise<RetentionHold[]> {
   const { db } = host.ports
   const { directory } = host.router
-  const [app, type, number] = key
+  const { app, type, number } = key
   await directory.refresh()
   const consumers = [...directory.entityTypes].filter(([, { source }]) => source === type)
   if (consumers.length === 0) return []
@@ -30,7 +30,7 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
   return Promise.all(
     consumers.map(async ([consumer, { shards: partitions, retentionHoldMs }]) => {
       const partition = partitionOf(number, { shards: definition.shards, partitions })
-      const { offset } = await readPartitionState(db, [app, consumer, partition], type, partitions)
+      const { offset } = await readPartitionState(db, { app, type: consumer, number: partition }, type, partitions)
       const { after, changes, initialAfterId } = offset.positions[number] ?? START_POSITION
       // A consumer that has its initial states and all changes needs nothing else in the shard.
       const hasCaughtUp = initialAfterId === undefined && changes >= current.changes

@@ -59,7 +59,7 @@ export function startLogCleaner(shard: CleanedShard): () => void {
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard)), startedMs).run()
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
-      const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
+      const what = `expired commits in shard ${shard.key.number} of ${shard.key.type} were not deleted`
       logger.log('warn', `${what}, which will be retried: ${messageOf(error)}`, { error })
     }
     if (shard.phase === 'owned') cancel = schedule()
@@ -259,7 +259,7 @@ class CleaningPass {
     for (const { consumer, consumedVersion } of this.#holds) {
       if (newest <= consumedVersion || this.#warnedAbout.has(consumer)) continue
       this.#warnedAbout.add(consumer)
-      const what = `commits in shard ${key[2]} of ${key[1]} are being deleted before it has read them`
+      const what = `commits in shard ${key.number} of ${key.type} are being deleted before it has read them`
       const advice = 'repair the consumer, or increase its retentionHold'
       host.ports.logger.log('warn', `consumer ${consumer} has exceeded its retentionHold, so ${what}; ${advice}`)
     }

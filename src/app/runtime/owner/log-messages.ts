@@ -28,7 +28,7 @@ export function logDeadLetter(
   sender: EntityKey,
   { message, code, reason }: DeadLetterMessage,
 ): void {
-  const [app, senderType] = sender.shard
+  const { app, type: senderType } = sender.shard
   const what = `the message ${message.id} (${message.name} to ${message.type}/${message.to}) was dead-lettered: ${reason}`
   const canBeIgnored = code === 'FINISHED' && definition.isUserCode
   const advice = canBeIgnored ? ` If the run may end first, ignore this code in the onRejected of ${senderType}.` : ''

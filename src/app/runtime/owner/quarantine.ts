@@ -25,6 +25,6 @@ export function quarantineError(
   if (hashes.length === 0 || !(isDisabled || hashes.includes(fingerprintOf(invocation).hash))) return null
   const name = entityName(entity)
   const cause = `it blocked a host with ${isDisabled ? `${hashes.length} different inputs` : 'the same input'}`
-  const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${entity.shard[0]}`
+  const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${entity.shard.app}`
   return new HoldfastError('COMMAND_FAILED', `${invocation.handler} of ${name} is quarantined: ${cause}. ${advice}`)
 }

@@ -100,7 +100,7 @@ export class HostLink {
   }
 
   /** Asks the host to release a shard. Calls `done` once it has, or if the link fails. */
-  requestRelease([, type, shard]: ShardKey, done: () => void): void {
+  requestRelease({ type, number: shard }: ShardKey, done: () => void): void {
     this.#request(['release', this.#newRequestId(), type, shard], 2 * type.length, done)
   }
 

@@ -54,7 +54,7 @@ export async function entityTypesPage(request: ConsoleRequest): Promise<Page> {
   const rows = types.map(async ({ app, type, shards, schemaVersion }) => [
     app,
     link(PATHS.entities, { app, type }, type),
-    (await request.mayRead(keys.shardRecord([app, type, 0])))
+    (await request.mayRead(keys.shardRecord({ app, type, number: 0 })))
       ? problemBadges(problemsOfType(problems, { app, type }))
       : dim('you may not inspect this type'),
     shards,
@@ -129,7 +129,7 @@ async function readSuspended(request: ConsoleRequest, stored: StoredEntityType) 
   const page = await firstPage(entityIds(request.db, stored, 'suspended', request.optional('after')))
   const rows = page.rows.map(async (id) => {
     const entry = await request.db.getEntry<Suspension>(
-      keys.entity({ shard: [app, type, shardNumber(id, shards)], id }),
+      keys.entity({ shard: { app, type, number: shardNumber(id, shards) }, id }),
     )
     return entry === undefined
       ? []

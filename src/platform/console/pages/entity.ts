@@ -55,7 +55,7 @@ type HistoryRow = { readonly revision: number; readonly commit: Commit }
 export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const { db } = request
   const key = await request.entityKey('entity')
-  const params = { app: key.shard[0], type: key.shard[1], id: key.id }
+  const params = { app: key.shard.app, type: key.shard.type, id: key.id }
   const [{ tail, suspension }, failures, deadLetters, deadLetterError] = await Promise.all([
     readEntity(db, key),
     readFailures(db, key),
@@ -199,7 +199,7 @@ function storedState({ snapshot, commits }: LogTail): unknown {
 /** Built-in types store only events, which need the entity's reducers. */
 function replayedState(request: ConsoleRequest, { shard, id }: EntityKey, revision: number): Promise<Content> {
   return request
-    .withApp((app) => app.entity(shard[1], id).stateAt(revision))
+    .withApp((app) => app.entity(shard.type, id).stateAt(revision))
     .then(
       ({ state }) => value(state, { isOpen: true }),
       (error) => note('bad', `Only a host can compute this state: ${messageOf(error)}`),

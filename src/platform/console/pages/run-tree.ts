@@ -78,7 +78,7 @@ export async function findRunsById(
       let id: string | undefined
       for await (const { key } of db.scan({ start, end, limit: 1, keysOnly: true })) id = parseLogKey(key).id
       if (id === undefined) return
-      found.push({ app: shard[0], type: shard[1], id })
+      found.push({ app: shard.app, type: shard.type, id })
       start = keys.commit({ shard, id }, 0)
     }
   }
@@ -86,7 +86,7 @@ export async function findRunsById(
   for (const workflow of workflows) {
     const { app, type } = workflow
     const records = await readShardRecords(db, workflow)
-    const shards = shardsOf(workflow).filter((shard) => records[shard[2]]?.counts !== undefined)
+    const shards = shardsOf(workflow).filter((shard) => records[shard.number]?.counts !== undefined)
     const prefixes = text.startsWith(`${type}/`) ? [text, text.slice(type.length + 1)] : [text]
     for (const prefix of prefixes.filter(Boolean)) {
       exact.push({ app, type, id: prefix })
@@ -108,7 +108,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
     const workflow = workflows.find((each) => each.app === app && each.type === type)
     if (workflow === undefined || requested.has(nameOf(run))) return []
     requested.add(nameOf(run))
-    const key: EntityKey = { shard: [app, type, shardNumber(id, workflow.shards)], id }
+    const key: EntityKey = { shard: { app, type, number: shardNumber(id, workflow.shards) }, id }
     try {
       return [{ app, type, id, key, graph: await read(request.db, key), children: [] }]
     } catch (error) {

@@ -90,7 +90,7 @@ const repairs: Readonly<Record<string, Repair>> = {
 /** Shows one run: its graph and timeline, the actions that currently apply, its steps and its history. */
 export async function runPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('workflow')
-  const [app, type] = key.shard
+  const { app, type } = key.shard
   const params = { app, type, id: key.id }
   const { run, graph, page } = await readWithRun(request.db, key, async (run) => {
     const graph = graphOf(type, key.id, run)
@@ -306,6 +306,6 @@ export async function repairRun(request: ConsoleRequest): Promise<Content> {
   if (!Object.hasOwn(repairs, actionName)) throw invalidArgument('action', actionName, Object.keys(repairs).join(', '))
   const data = request.json('data')
   return request.withApp((app) =>
-    repairs[actionName]!(app.getRun(shard[1], id), request.optional('name') ?? '', data, request),
+    repairs[actionName]!(app.getRun(shard.type, id), request.optional('name') ?? '', data, request),
   )
 }

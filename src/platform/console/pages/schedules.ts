@@ -10,7 +10,7 @@ import type { ConsoleRequest } from '../request.js'
 
 /** Lists the schedules of all apps, whether they are deployed or have self-managed hosts. */
 export async function schedulesPage(request: ConsoleRequest): Promise<Page> {
-  const apps = await request.readableApps((app) => keys.shardRecord([app, SCHEDULER.type, 0]))
+  const apps = await request.readableApps((app) => keys.shardRecord({ app, type: SCHEDULER.type, number: 0 }))
   const ofApp = async (app: string) => {
     const schedules = await readSchedules(request.db, app)
     return schedules.length === 0 ? [] : [section(app, schedulesTable(app, schedules))]

@@ -95,7 +95,7 @@ it('a watched view recovers from its quarantine, although the state does not cha
   withPage({}, async (world) => {
     const { app, cluster } = world.fixture
     const quarantined = [fingerprintOf({ handler: 'the view copy', input: encode([1]) })]
-    await cluster.db.put(keys.entity({ shard: ['test', 'page', 0], id: 'a' }), {
+    await cluster.db.put(keys.entity({ shard: { app: 'test', type: 'page', number: 0 }, id: 'a' }), {
       reason: '',
       ttlMs: 60_000,
       quarantined,

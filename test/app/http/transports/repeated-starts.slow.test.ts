@@ -68,7 +68,7 @@ it("a retry whose key has outlived its run does not get the result of another ca
   // This leaves what the run's retention would.
   const [record] = await take(
     1,
-    cluster.db.scan({ prefix: keys.index(['shop', 'charge', 0], 'idempotency', 'shared') }),
+    cluster.db.scan({ prefix: keys.index({ app: 'shop', type: 'charge', number: 0 }, 'idempotency', 'shared') }),
   )
   await app.getRun(charge, 'shared').delete()
   await cluster.db.put(record!.key, record!.value, { codec: 'msgpack' })

@@ -27,7 +27,12 @@ it('a commit has the event as it was emitted, even if the reducer changes its ar
 
 // The search for an earlier attempt of a call stops at the first commit that is older than the call.
 it("a commit is not older than its call, even if the owner's clock is behind", () => {
-  const machine = new EntityMachine(definitionOf(Queue), { shard: ['test', 'queue', 0], id: 'a' }, null, appLimits)
+  const machine = new EntityMachine(
+    definitionOf(Queue),
+    { shard: { app: 'test', type: 'queue', number: 0 }, id: 'a' },
+    null,
+    appLimits,
+  )
   const { step } = machine.call({ id: 'call', issuedAt: 2_000, name: 'fill', caller: null, args: encode([]) }, 1_000)
   expect(step.commit.timeMs).toBe(2_000)
 })

@@ -198,7 +198,12 @@ describe('a reducer', () => {
 
   it('that reads a lot causes no earlier snapshot, because a load does not run it', () => {
     const Box = define((s) => Array.from({ length: 200_000 }, () => s.value))
-    const machine = new EntityMachine(definitionOf(Box), { shard: ['test', 'box', 0], id: 'a' }, null, appLimits)
+    const machine = new EntityMachine(
+      definitionOf(Box),
+      { shard: { app: 'test', type: 'box', number: 0 }, id: 'a' },
+      null,
+      appLimits,
+    )
     const call = { id: '', issuedAt: 0, name: 'reduce', caller: null, args: encode([]) }
     const writesSnapshot = () => machine.call(call, 0).step.rows.some(({ key }) => key.at(-1) === 'state')
     expect(Array.from({ length: 5 }, writesSnapshot)).toEqual([true, false, false, false, false])

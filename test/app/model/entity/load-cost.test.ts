@@ -8,7 +8,7 @@ import { EntityMachine } from '../../../../src/app/model/entity/machine.js'
 import { type EntityKey, keys, type Snapshot } from '../../../../src/app/model/entity/rows.js'
 import { decode, encode } from '../../../../src/app/model/entity/values.js'
 
-const KEY: EntityKey = { shard: ['test', 'large', 0], id: 'a' }
+const KEY: EntityKey = { shard: { app: 'test', type: 'large', number: 0 }, id: 'a' }
 
 /** Returns the number of snapshots after some calls. Each call emits `events` events, and loads the entity anew. */
 function snapshotsAfter<S extends object>(

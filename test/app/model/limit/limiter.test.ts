@@ -20,7 +20,12 @@ const byPosition = (a: Waiter, b: Waiter) => comparePositions(a.position, b.posi
 /** A limiter with a concurrency of 1, and the rows that it has written. */
 class TestLimiter {
   readonly #definition = limiterDefinition(new Map([['one', { concurrency: 1 }]]), limits)
-  readonly machine = new EntityMachine(this.#definition, { shard: ['app', LIMITER.type, 0], id: 'one' }, null, limits)
+  readonly machine = new EntityMachine(
+    this.#definition,
+    { shard: { app: 'app', type: LIMITER.type, number: 0 }, id: 'one' },
+    null,
+    limits,
+  )
   readonly #rows = new Map<string, Waiter>()
   #read: { waiters: Waiter[]; changes: RowWrite[] } | null = null
 
@@ -137,7 +142,7 @@ describe('a run', () => {
 
   /** Starts a run, which requests a permit, and terminates it before the response if `isTerminated`. */
   function pendingAfter(isTerminated: boolean, ...outcomes: Outcome[]) {
-    const machine = new EntityMachine(job, { shard: ['app', 'job', 0], id: 'a' }, null, appLimits)
+    const machine = new EntityMachine(job, { shard: { app: 'app', type: 'job', number: 0 }, id: 'a' }, null, appLimits)
     for (const name of isTerminated ? ['start', 'terminate'] : ['start'])
       machine.call({ id: name, issuedAt: NOW_MS, name, caller: '/', args: encode([]) }, NOW_MS)
     const pending = () => [...machine.pending.messages.values()]

@@ -19,7 +19,12 @@ class Driver {
   nowMs = START
   readonly starts: { id: string; atMs: number }[] = []
   readonly replies: Outcome[] = []
-  readonly #machine = new EntityMachine(scheduler, { shard: ['app', SCHEDULER.type, 0], id: 'main' }, null, appLimits)
+  readonly #machine = new EntityMachine(
+    scheduler,
+    { shard: { app: 'app', type: SCHEDULER.type, number: 0 }, id: 'main' },
+    null,
+    appLimits,
+  )
 
   constructor(options: Partial<ScheduleOptions> = {}) {
     this.register(0, options)

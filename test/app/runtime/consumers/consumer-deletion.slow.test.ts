@@ -16,7 +16,10 @@ function notesOf(source = List, partitions = 1) {
 
 /** Returns the keys of a type's rows, apart from its shard records. */
 async function rowsOf({ db }: SimulatedCluster, type: string): Promise<unknown[]> {
-  const span = { start: keys.shardRecord(['test', type, 0]), end: keys.shardRecord(['test', type, 100]) }
+  const span = {
+    start: keys.shardRecord({ app: 'test', type, number: 0 }),
+    end: keys.shardRecord({ app: 'test', type, number: 100 }),
+  }
   return (await all(db.scan(span))).map(({ key }) => key).filter((key) => (key as RowKey).length > 1)
 }
 

@@ -32,7 +32,7 @@ it.each(['expires', 'is lifted'])('a quarantine fails only its own inputs, until
       { handler: 'the timer bell', input: 'bell' },
       ...upTo(3).map((n) => ({ handler: 'the command reject', input: encode([n]) })),
     ].map(fingerprintOf)
-    const key = keys.entity({ shard: ['test', 'list', shardNumber('a', 4)], id: 'a' })
+    const key = keys.entity({ shard: { app: 'test', type: 'list', number: shardNumber('a', 4) }, id: 'a' })
     await cluster.db.put(key, { reason: 'slow', ttlMs: 5_000, quarantined })
     const list = app.entity(List, 'a')
     expect(await errorOf(list.add('bad'))).toMatch(/^COMMAND_FAILED: .*quarantined.*the same input/)
@@ -66,10 +66,13 @@ describe('an entity is suspended', () => {
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
-      await cluster.db.put(keys.entity({ shard: ['test', 'list', shardNumber('a', 4)], id: 'a' }), {
-        reason: 'slow',
-        ttlMs: 5_000,
-      })
+      await cluster.db.put(
+        keys.entity({ shard: { app: 'test', type: 'list', number: shardNumber('a', 4) }, id: 'a' }),
+        {
+          reason: 'slow',
+          ttlMs: 5_000,
+        },
+      )
       await errorOf(list.misbehave('throws'))
       expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED/)
       await cluster.clock.sleep(7_500)

@@ -122,7 +122,7 @@ describe("an entity's log", () => {
       { modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } },
       async ({ app, cluster }) => {
         for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('rejects'))
-        const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
+        const { tail } = await readTail(cluster.db, { shard: { app: 'test', type: 'list', number: 0 }, id: 'a' })
         expect(tail!.commits.length).toBeLessThan(10)
       },
     ))
@@ -142,7 +142,10 @@ describe("an entity's log", () => {
           }
           yield* scan(options)
         }
-        const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
+        const { tail } = await readTail({ scan: slowScan } as never, {
+          shard: { app: 'test', type: 'list', number: 0 },
+          id: 'a',
+        })
         expect(tail!.revision).toBeGreaterThan(30)
       },
     ))

@@ -91,7 +91,10 @@ export async function scenario(
 /** Suspends an entity as the watchdog does, from its next load on. */
 export async function suspend({ db }: SimulatedCluster, definition: Entity, id: string): Promise<void> {
   const { type, shards } = definitionOf(definition)
-  const rows = suspensionRows({ shard: ['test', type, shardNumber(id, shards)], id }, { reason: 'an endless loop' })
+  const rows = suspensionRows(
+    { shard: { app: 'test', type, number: shardNumber(id, shards) }, id },
+    { reason: 'an endless loop' },
+  )
   await db.batch(rows.map(({ key, value }) => ({ put: key, value: decode(value!) })))
 }
 

@@ -41,7 +41,9 @@ describe('shards move one at a time, and keep serving requests', () => {
       const many = upTo(320).map(String)
       const queryAll = () => Promise.all(many.map((id) => app.entity(List, id).query('items')))
       const shardRecords = () =>
-        Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
+        Promise.all(
+          upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord({ app: 'test', type: 'list', number: n - 1 }))),
+        )
       await cluster.clock.sleep(100)
       await queryAll()
       const beganMs = cluster.clock.now()
@@ -252,7 +254,7 @@ describe('in a rolling deploy', () => {
 })
 
 describe('check', () => {
-  const key: EntityKey = { shard: ['test', 'list', shardNumber('a', 4)], id: 'a' }
+  const key: EntityKey = { shard: { app: 'test', type: 'list', number: shardNumber('a', 4) }, id: 'a' }
 
   it.each<[string, (commit: StoredCommit, before: StoredCommit) => StoredCommit | null]>([
     ['commit 4 follows commit 2', () => null],

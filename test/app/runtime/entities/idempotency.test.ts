@@ -30,7 +30,9 @@ describe('an idempotency key without a time', () => {
     return scenario({ modules: [listEntity({ retention: '1s', shards: 1 })], limits }, async ({ app, cluster }) => {
       const countRows = async () => {
         let count = 0
-        for await (const { key } of cluster.db.scan({ prefix: keys.shardRecord(['test', 'list', 0]) }))
+        for await (const { key } of cluster.db.scan({
+          prefix: keys.shardRecord({ app: 'test', type: 'list', number: 0 }),
+        }))
           if ((key as RowKey).length > 1) count++
         return count
       }

@@ -6,7 +6,7 @@ import { viewPollerOf } from '../../../../src/app/runtime/host/app.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { type Fixture, scenario } from './fixtures.js'
 
-export const SHARD = ['test', 'room', 0] as const
+export const SHARD = { app: 'test', type: 'room', number: 0 }
 
 export interface World {
   ticks: number

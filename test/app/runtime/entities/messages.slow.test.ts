@@ -60,7 +60,7 @@ const User = entity('user', model, {
 
 const modules = [User, Room, Inbox]
 const limits = { outboxInlineBytesMax: 300, outboxBytesTarget: 1_000, timerIndexPeriodMs: 1_000 }
-const overflowRows = { prefix: keys.index(['test', 'room', 0], 'outbox') }
+const overflowRows = { prefix: keys.index({ app: 'test', type: 'room', number: 0 }, 'outbox') }
 
 const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
 const postsIn = (app: App, id = '1') => app.entity(Inbox, id).query('posts')
@@ -221,8 +221,8 @@ describe('a dead letter', () => {
       expect(
         await all(
           cluster.db.scan({
-            start: keys.entity({ shard: ['test', 'room', 0], id: '' }),
-            end: keys.shardRecord(['test', 'room', 1]),
+            start: keys.entity({ shard: { app: 'test', type: 'room', number: 0 }, id: '' }),
+            end: keys.shardRecord({ app: 'test', type: 'room', number: 1 }),
           }),
         ),
       ).toEqual([])

@@ -61,7 +61,7 @@ export function join(server: App, caller: string, { id = 'a', isResponsive = ():
 
 /** Reads the room 'a' from the store, because a request would make a host load it. */
 export async function storedRoom({ db }: SimulatedCluster) {
-  const { tail } = await readTail(db, { shard: ['test', 'room', 0], id: 'a' })
+  const { tail } = await readTail(db, { shard: { app: 'test', type: 'room', number: 0 }, id: 'a' })
   const { present, wakeAt } = PendingWork.after(tail)
   return { present: [...present], wakeAt, exists: tail !== null && tail.snapshot.createdRevision !== null }
 }

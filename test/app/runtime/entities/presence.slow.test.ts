@@ -16,7 +16,7 @@ interface RoomFixture extends Fixture {
   owner(): Promise<SimulatedHost>
 }
 
-const SHARD = ['test', 'room', 0] as const
+const SHARD = { app: 'test', type: 'room', number: 0 }
 
 /** Runs a scenario in which the room 'a' exists. */
 function inRoom(options: Parameters<typeof scenario>[0], body: (fixture: RoomFixture) => Promise<void>): Promise<void> {

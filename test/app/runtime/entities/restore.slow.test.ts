@@ -8,7 +8,7 @@ import { errorOf, type Fixture, listEntity, scenario, take } from './fixtures.js
 const List = listEntity({ shards: 1, retention: '1m' })
 
 function tailOf({ cluster }: Fixture, revision?: number, type = 'list') {
-  return readEarlierTail(cluster.db, { shard: ['test', type, 0], id: 'a' }, revision)
+  return readEarlierTail(cluster.db, { shard: { app: 'test', type, number: 0 }, id: 'a' }, revision)
 }
 
 /** Reads a revision of the entity `a` now, like a backup, and returns a function that restores it. */

@@ -256,7 +256,9 @@ export const PLACES: Record<string, Place> = {
   'the id in an idempotency record': inId(/idempotency/, (book) => book.withOptions({ idempotencyKey: 'k' }).add('x')),
   'a quarantine': inId(/0\/ann@example.org$/, async (book, { cluster }) => {
     const suspension = { reason: 'a loop', quarantined: [{ handler: 'the command echo', hash: 'x' }] }
-    await cluster.db.put(keys.entity({ shard: ['test', 'book', 0], id: MARKER }), suspension, { codec: 'msgpack' })
+    await cluster.db.put(keys.entity({ shard: { app: 'test', type: 'book', number: 0 }, id: MARKER }), suspension, {
+      codec: 'msgpack',
+    })
     await book.add('x')
   }),
   presence: inRoom(/a\/-2$/, MARKER, 'x'),

@@ -103,7 +103,7 @@ describe('deleting runs of another format', () => {
     await hosts[0]!.close()
     for (const type of ['nap', 'echo']) {
       for await (const { key, value } of db.scan<StoredCommit | null>({
-        prefix: keys.shardRecord(['test', type, 0]),
+        prefix: keys.shardRecord({ app: 'test', type, number: 0 }),
       })) {
         if (value?.runFormat) await db.put(key, { ...value, runFormat: format }, { codec: 'msgpack' })
         if ((key as RowKey)[3] === 'state') await db.put(key, { ...value, schemaVersion: format }, { codec: 'msgpack' })

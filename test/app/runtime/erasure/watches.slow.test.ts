@@ -35,7 +35,7 @@ it.each<[string, ((fixture: Fixture) => Promise<unknown>)[], string[]]>([
     const { app, cluster } = fixture
     const book = app.entity(Book, MARKER)
     await book.add('a')
-    const { tail } = await readTail(cluster.db, { shard: ['test', 'book', 0], id: MARKER })
+    const { tail } = await readTail(cluster.db, { shard: { app: 'test', type: 'book', number: 0 }, id: MARKER })
     await book.add('b')
     const early = watchNames(fixture)
     await early()

@@ -30,7 +30,9 @@ describe('terminating runs in bulk', () => {
   it('continues after a run that fails, and then reports what remains', () =>
     scenario({ modules: [waits] }, async ({ app, cluster, hosts }) => {
       await Promise.all(upTo(200).map((n) => app.start(waits, undefined, { id: `${n}` })))
-      await cluster.db.put(keys.entity({ shard: ['test', 'waits', 0], id: '99' }), { reason: 'a test' })
+      await cluster.db.put(keys.entity({ shard: { app: 'test', type: 'waits', number: 0 }, id: '99' }), {
+        reason: 'a test',
+      })
       await hosts[0]!.restart()
       await expect(app.listRuns({ workflow: waits }).terminate()).rejects.toMatchObject({
         code: 'OUTCOME_UNKNOWN',

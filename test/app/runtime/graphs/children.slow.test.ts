@@ -70,7 +70,7 @@ describe('a child run', () => {
       await app.start(naps, [60_000], { id: 'p' })
       await clock.sleep(200)
       await hosts[0]!.close()
-      const rows = await take(99, db.scan({ prefix: keys.shardRecord(['test', type, 0]) }))
+      const rows = await take(99, db.scan({ prefix: keys.shardRecord({ app: 'test', type, number: 0 }) }))
       await db.batch(rows.map(({ key }) => ({ delete: key })))
       expect((await check(db, 'test')).problems).toEqual([expect.stringMatching(problem)])
       await db.batch(rows.map(({ key, value }) => ({ put: key, value })))
@@ -135,7 +135,7 @@ describe('a map', () => {
       const costPerItem = async (count: number) => {
         const run = await app.start(flow, count)
         expect(await run.result({ timeout: '1m' })).toEqual(upTo(count))
-        const prefix = keys.entity({ shard: ['test', 'flow', 0], id: run.id })
+        const prefix = keys.entity({ shard: { app: 'test', type: 'flow', number: 0 }, id: run.id })
         const rows = await take(Number.POSITIVE_INFINITY, cluster.db.scan<Uint8Array>({ prefix, raw: true }))
         return { rows: rows.length / count, bytes: rows.reduce((sum, { value }) => sum + value.length, 0) / count }
       }

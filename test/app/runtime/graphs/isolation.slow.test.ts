@@ -227,7 +227,9 @@ it('a retried start with a generated id finds the row that the watchdog of the p
     const start = errorOf(caller.start('jobs', 0))
     await cluster.clock.sleep(100)
     caller.pause()
-    await cluster.db.put(keys.entity({ shard: ['test', 'jobs', 0], id: nextId }), { reason: 'an endless loop' })
+    await cluster.db.put(keys.entity({ shard: { app: 'test', type: 'jobs', number: 0 }, id: nextId }), {
+      reason: 'an endless loop',
+    })
     await owner!.restart()
     // This claims the shard before the retry arrives.
     await errorOf(app.getRun(jobs, 'other').result())

@@ -7,7 +7,7 @@ import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixture
 type Handler = (ctx: TaskContext, sleep: (ms: number) => Promise<void>) => unknown
 type Limits = NonNullable<Parameters<typeof scenario>[0]['limits']>
 
-const SHARD = ['test', 'chat', 0] as const
+const SHARD = { app: 'test', type: 'chat', number: 0 }
 
 /** Runs a test with the workflow `chat`, whose only step `answer` calls the handler on a worker of its own. */
 function withChat(handler: Handler, body: (fixture: ChatFixture) => Promise<void>, limits: Limits = {}) {

@@ -189,7 +189,7 @@ describe('a command step', () => {
   const pay = graph('pay', { shards: 1, retention: '1s' }, (w, amount: number) => w.call(Account, 'a').add(amount))
   const limits = { timerIndexPeriodMs: 1_000 }
   const receipts = ({ db }: SimulatedCluster) =>
-    take(9, db.scan({ prefix: keys.index(['test', 'account', 0], 'receipts') }))
+    take(9, db.scan({ prefix: keys.index({ app: 'test', type: 'account', number: 0 }, 'receipts') }))
 
   it('makes a new call when it is retried after a rejection, or when its run id is reused', () =>
     scenario({ modules: [pay, Account], limits }, async ({ app, cluster }) => {

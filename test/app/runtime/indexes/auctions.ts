@@ -66,8 +66,8 @@ export async function withSite(release: typeof Auction, scenario: (site: Site) =
   const cluster = simulate({ seed: 1, nodes: 1 })
   const run = async () => {
     await cluster.db.cluster.configure({ mergeRanges: false })
-    await cluster.db.cluster.split(indexKeys.readiness([APP, 'auction'], 0))
-    await cluster.db.cluster.split(keys.shardRecord([APP, 'auction', 0]))
+    await cluster.db.cluster.split(indexKeys.readiness({ app: APP, type: 'auction' }, 0))
+    await cluster.db.cluster.split(keys.shardRecord({ app: APP, type: 'auction', number: 0 }))
     const host = await cluster.host({ name: APP, entities: [release] })
     await scenario({ cluster, host, app: await cluster.app({ name: APP }) })
   }

@@ -6,8 +6,9 @@ import type { BatchOperation } from '../../../../src/client/index.js'
 import { APP, Auction, openAuctions, prices, SHARDS, withSite } from './auctions.js'
 
 const BY_PRICE = 3
-const entry = (price: number, id: string) => indexKeys.entry([APP, 'auction'], BY_PRICE, price, id)
-const recorded = (id: string) => indexKeys.entriesOf({ shard: [APP, 'auction', shardNumber(id, SHARDS)], id }, BY_PRICE)
+const entry = (price: number, id: string) => indexKeys.entry({ app: APP, type: 'auction' }, BY_PRICE, price, id)
+const recorded = (id: string) =>
+  indexKeys.entriesOf({ shard: { app: APP, type: 'auction', number: shardNumber(id, SHARDS) }, id }, BY_PRICE)
 
 it.each<[string, BatchOperation[]]>([
   ['a1: the index byPrice does not match its state', [{ delete: entry(5, 'a1') }, { delete: recorded('a1') }]],
@@ -21,7 +22,10 @@ it.each<[string, BatchOperation[]]>([
       { put: recorded('b'), value: { values: [[9]], included: {}, bytes: 1 } },
     ],
   ],
-  ['*: the index byPrice has the wrong readiness', [{ delete: indexKeys.readiness([APP, 'auction'], BY_PRICE, 0) }]],
+  [
+    '*: the index byPrice has the wrong readiness',
+    [{ delete: indexKeys.readiness({ app: APP, type: 'auction' }, BY_PRICE, 0) }],
+  ],
 ])('check needs no code to report "%s", and a rebuild repairs it', (problem, damage) =>
   withSite(Auction, async ({ app, cluster: { db } }) => {
     await openAuctions(app, 2)

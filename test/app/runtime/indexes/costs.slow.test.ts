@@ -112,7 +112,7 @@ it('a reader that waits for a host that died between the two phases delays no wr
         resolve()
       })
     })
-    const entry = indexKeys.entry([APP, 'auction'], 3, 7, 'b')
+    const entry = indexKeys.entry({ app: APP, type: 'auction' }, 3, 7, 'b')
     void doomed.db.batch([
       { put: [['home']], value: {} },
       { put: entry, value: {} },

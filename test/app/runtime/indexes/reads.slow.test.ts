@@ -39,7 +39,7 @@ describe('reading an index', () => {
     withSite(Auction, async ({ app, cluster }) => {
       await openAuctions(app, 5)
       const index = app.index(Auction, 'byPrice')
-      await cluster.db.cluster.split(indexKeys.entry([APP, 'auction'], (await index.status()).id, 3))
+      await cluster.db.cluster.split(indexKeys.entry({ app: APP, type: 'auction' }, (await index.status()).id, 3))
       const read = async (reverse: boolean, cursor: string | null = null): Promise<number[]> => {
         const page = await index.scanPage({ ...bounds, reverse, cursor, limit: 2 })
         const rest = page.cursor === null ? [] : await read(reverse, page.cursor)
@@ -94,7 +94,7 @@ describe('reading an index', () => {
     withSite(Auction, async ({ app, cluster }) => {
       await openAuctions(app, 1)
       const { id } = await app.index(Auction, 'byPrice').status()
-      await cluster.db.cluster.split(indexKeys.entry([APP, 'auction'], id, 5))
+      await cluster.db.cluster.split(indexKeys.entry({ app: APP, type: 'auction' }, id, 5))
       const move = async () => {
         for (let round = 0; round < 40; round++) await app.entity(Auction, 'a0').edit({ price: (round % 2) * 10 })
       }
@@ -143,7 +143,7 @@ describe('the entries follow', () => {
       async ({ app, cluster }) => {
         const tail = await readEarlierTail(
           cluster.db,
-          { shard: [APP, 'auction', shardNumber('a1', SHARDS)], id: 'a1' },
+          { shard: { app: APP, type: 'auction', number: shardNumber('a1', SHARDS) }, id: 'a1' },
           1,
         )
         await app.entity(Auction, 'a1').edit({ price: 5 })

@@ -36,7 +36,10 @@ async function deploy({ host, cluster }: Site, release: typeof Auction): Promise
 }
 
 async function countIndexRows({ cluster: { db } }: Site): Promise<number> {
-  const shared = { start: indexKeys.readiness([APP, 'auction'], 0), end: keys.shardRecord([APP, 'auction', 0]) }
+  const shared = {
+    start: indexKeys.readiness({ app: APP, type: 'auction' }, 0),
+    end: keys.shardRecord({ app: APP, type: 'auction', number: 0 }),
+  }
   const spans = [shared, ...shardsOf(STORED).map((shard) => ({ prefix: keys.index(shard, 'entries') }))]
   const counts = await Promise.all(spans.map((span) => db.count(span)))
   return counts.reduce((sum, count) => sum + count)

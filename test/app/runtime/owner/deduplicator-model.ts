@@ -24,7 +24,7 @@ import { tombstoneRows } from '../../../../src/app/runtime/owner/erasure/tombsto
 import type { Holdfast } from '../../../../src/client/types.js'
 import { decodeTuple, encodeTuple, tuplePrefixSpan } from '../../../../src/common/base/tuple.js'
 
-const KEY: EntityKey = { shard: ['app', 'wallet', 0], id: 'ann' }
+const KEY: EntityKey = { shard: { app: 'app', type: 'wallet', number: 0 }, id: 'ann' }
 const COMMITS_PER_SNAPSHOT = 3
 const ID_PREFIXES = { plain: '', timedKey: IDEMPOTENT_CALL_PREFIX, record: RECORDED_CALL_PREFIX, receipt: '' }
 

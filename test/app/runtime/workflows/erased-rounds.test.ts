@@ -5,7 +5,7 @@ import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { expensive } from '../../../support/cases.js'
 import { graphWhen, hasStep, keysUnder, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
-const JOURNALS = keys.index(['test', 'loop', 0], 'journal')
+const JOURNALS = keys.index({ app: 'test', type: 'loop', number: 0 }, 'journal')
 
 const loop = workflow('loop', { shards: 1 }, async (ctx, round: number) => {
   await ctx.step('work', () => round)

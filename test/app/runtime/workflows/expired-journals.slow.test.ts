@@ -4,7 +4,7 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf } from '../entities/fixtures.js'
 import { graphWhen, hasStep, keysUnder, PRODUCTION, withHost } from './fixtures.js'
 
-const JOURNALS = keys.index(['test', 'long', 0], 'journal')
+const JOURNALS = keys.index({ app: 'test', type: 'long', number: 0 }, 'journal')
 
 /** Its rows do not fit into one batch of deletes, so retention erases the run in a later pass than its journal. */
 const long = workflow('long', { shards: 1, retention: '1s' }, async (ctx, steps: number) => {

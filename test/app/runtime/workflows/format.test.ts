@@ -6,7 +6,7 @@ import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
 const nap = workflow('nap', { shards: 1, retention: '30s' }, (ctx, ms: number) => ctx.sleep('nap', ms))
-const keyOf = (id: string) => ({ shard: ['test', 'nap', 0] as const, id })
+const keyOf = (id: string) => ({ shard: { app: 'test', type: 'nap', number: 0 }, id })
 
 /** Stores a finished run and a sleeping one, whose first commits have `marker` in place of their format. */
 async function storeRuns({ app, cluster: { db, clock }, hosts, addHost }: Scenario, marker: object): Promise<void> {

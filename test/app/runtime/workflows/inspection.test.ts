@@ -8,7 +8,7 @@ import { readStepPage } from '../../../../src/app/runtime/storage/inspect/step-p
 import { expensive } from '../../../support/cases.js'
 import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
-const key: EntityKey = { shard: ['test', 'order', 0], id: 'a' }
+const key: EntityKey = { shard: { app: 'test', type: 'order', number: 0 }, id: 'a' }
 
 expensive(it).each([1, 7])(
   'the pages of a function list each step once and in order, with %i steps at a time',

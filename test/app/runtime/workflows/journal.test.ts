@@ -4,7 +4,7 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, keysUnder, Wallet, withHost } from './fixtures.js'
 
-const journalOf = (type: string) => keys.index(['test', type, 0], 'journal')
+const journalOf = (type: string) => keys.index({ app: 'test', type, number: 0 }, 'journal')
 
 describe('continueAsNew', () => {
   const chat = workflow('chat', async (ctx, words: string[]): Promise<string[]> => {

@@ -4,7 +4,7 @@ import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { keysUnder, PRODUCTION, withHost } from './fixtures.js'
 
-const journalOf = (type: string) => keys.index(['test', type, 0], 'journal')
+const journalOf = (type: string) => keys.index({ app: 'test', type, number: 0 }, 'journal')
 
 describe('continueAsNew', () => {
   it('keeps the number of rows constant', () => {
@@ -17,7 +17,10 @@ describe('continueAsNew', () => {
       const run = await app.start(ticker)
       const rowsAfter = async (minutes: number) => {
         await cluster.clock.sleep(minutes * 60_000)
-        const log = await keysUnder(cluster, keys.entity({ shard: ['test', 'ticker', 0], id: run.id }))
+        const log = await keysUnder(
+          cluster,
+          keys.entity({ shard: { app: 'test', type: 'ticker', number: 0 }, id: run.id }),
+        )
         return { log: log.length, journal: (await keysUnder(cluster, journalOf('ticker'))).length }
       }
       const [early, late] = [await rowsAfter(15), await rowsAfter(16)]
@@ -54,7 +57,7 @@ describe('a round', () => {
         const run = await app.start(long)
         await run.result({ timeout: '5m' })
         const snapshots: number[] = []
-        const prefix = keys.entity({ shard: ['test', 'long', 0], id: run.id })
+        const prefix = keys.entity({ shard: { app: 'test', type: 'long', number: 0 }, id: run.id })
         for await (const { key, value } of cluster.db.scan<Uint8Array>({ prefix, raw: true }))
           if ((key as RowKey).at(-1) === 'state') snapshots.push(value.length)
         expect(Math.max(...snapshots)).toBeLessThan(1.1 * snapshots.at(-1)!)

@@ -9,7 +9,7 @@ const readAll = (run: Run, after?: string) => take(Number.POSITIVE_INFINITY, run
 const shown = (events: readonly OutputEvent[]) =>
   events.map((event) => `${event.step} ${'chunk' in event ? event.chunk : event.type}`)
 const storedRows = ({ db }: SimulatedCluster) =>
-  take(Number.POSITIVE_INFINITY, db.scan({ prefix: keys.index(['test', 'chat', 0], 'output') }))
+  take(Number.POSITIVE_INFINITY, db.scan({ prefix: keys.index({ app: 'test', type: 'chat', number: 0 }, 'output') }))
 
 describe('the output of a workflow function', () => {
   it('has the chunks of inline steps and tasks once, however often the function is replayed', () => {

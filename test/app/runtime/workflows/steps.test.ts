@@ -178,7 +178,7 @@ describe('an inline step', () => {
       await run.result()
       const versions = new Set<number>()
       for await (const { version } of cluster.db.scan({
-        prefix: keys.entity({ shard: ['test', 'three', 0], id: run.id }),
+        prefix: keys.entity({ shard: { app: 'test', type: 'three', number: 0 }, id: run.id }),
       }))
         versions.add(version)
       expect(versions.size).toBe(4)

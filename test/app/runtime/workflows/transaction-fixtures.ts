@@ -25,7 +25,7 @@ export async function transferred({ db }: Scenario['cluster']): Promise<number> 
 }
 
 export function intentRows(cluster: Scenario['cluster']) {
-  return keysUnder(cluster, keys.index(['test', 'job', 0], 'intents'))
+  return keysUnder(cluster, keys.index({ app: 'test', type: 'job', number: 0 }, 'intents'))
 }
 
 export function describeFailure({ message, mayHaveBeenApplied }: StepFailedError) {

@@ -305,7 +305,14 @@ describe('check', () => {
     const body = async ({ app, cluster: { db } }: Scenario) => {
       const run = await app.start(job, undefined, { id: 'one' })
       await run.result()
-      const key = keys.index(['test', 'job', 0], 'intents', id, (await run.graph()).startedAt, 1, row)
+      const key = keys.index(
+        { app: 'test', type: 'job', number: 0 },
+        'intents',
+        id,
+        (await run.graph()).startedAt,
+        1,
+        row,
+      )
       await db.put(key, true)
       expect(JSON.stringify((await check(db, 'test')).problems)).toMatch(problem)
       await db.delete(key)

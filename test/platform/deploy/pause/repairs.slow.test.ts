@@ -27,7 +27,7 @@ async function deleteParent(app: App): Promise<void> {
 }
 
 async function deleteAndRestoreCart(app: App, { db }: Site): Promise<unknown> {
-  const { tail } = await readTail(db, { shard: [APP, 'cart', 0], id: 'a' })
+  const { tail } = await readTail(db, { shard: { app: APP, type: 'cart', number: 0 }, id: 'a' })
   await app.deleteEntity('cart', 'a')
   return entityRestorerOf(app)({ type: 'cart', id: 'a' }, tail!, {
     overwrite: false,

@@ -32,7 +32,7 @@ export async function splitRanges(world: World, db: Holdfast): Promise<void> {
       () => world.count(what),
       () => {},
     )
-  const splitBeforeShard = (shard: number) => split(keys.shardRecord([APP, ITEM, shard]), 'splits')
+  const splitBeforeShard = (shard: number) => split(keys.shardRecord({ app: APP, type: ITEM, number: shard }), 'splits')
   // The entries lie before the first shard, so this makes their commits take two phases.
   if (random.chance(0.8)) await splitBeforeShard(0)
   while (!world.isHealed) {
@@ -40,7 +40,10 @@ export async function splitRanges(world: World, db: Holdfast): Promise<void> {
     if (indexes.length === 0 || random.chance(0.4)) await splitBeforeShard(random.below(world.plan.shards))
     else {
       const index = random.pick(indexes)
-      await split(indexKeys.entry([APP, ITEM], index.id, ...randomValues(random, index)), 'splits of indexes')
+      await split(
+        indexKeys.entry({ app: APP, type: ITEM }, index.id, ...randomValues(random, index)),
+        'splits of indexes',
+      )
     }
     await world.sleep(random.between(0, world.plan.store.healedMs / 2))
   }

@@ -48,7 +48,7 @@ export class Mirror {
   /** Checks that the consumer got each item's state as of its origin, and then exactly the later changes. */
   async audit(app: App, history: readonly ItemCommit[]): Promise<void> {
     const world = this.#world
-    const origin = (await this.#db.get<ConsumerOffset>(keys.origin([APP, MIRROR, 0], ITEM, 1)))!
+    const origin = (await this.#db.get<ConsumerOffset>(keys.origin({ app: APP, type: MIRROR, number: 0 }, ITEM, 1)))!
     const { missed } = await app.consumer(MIRROR).status()
     if (missed > 0 && (await this.#wasRegisteredLate(origin, history))) return world.count('consumers registered late')
     if (missed > 0) world.report([`the consumer missed ${missed} commits`])

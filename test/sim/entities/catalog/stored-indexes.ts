@@ -49,7 +49,7 @@ export function* auditEntries({ cluster, plan }: World, history: readonly ItemCo
     const commits = history.filter((commit) => commit.shard === shard)
     const ofShard = entries.filter(({ key }) => shardNumber(key[0].at(-1) as string, plan.shards) === shard)
     for (const index of indexes.values()) {
-      const readiness = versionsOf(cluster, indexKeys.readiness([APP, ITEM], index.id, shard))
+      const readiness = versionsOf(cluster, indexKeys.readiness({ app: APP, type: ITEM }, index.id, shard))
       const ofIndex = ofShard.filter(({ key }) => key[0][4] === index.id).map(({ versions }) => versions)
       yield* auditShard(index, { readiness, entries: ofIndex }, commits)
     }

@@ -17,7 +17,7 @@ import { encode } from '../values.js'
 import type { RegisteredIndex } from './catalog.js'
 import type { Entries } from './entries.js'
 
-type TypeKey = readonly [app: string, type: string, ...rest: unknown[]]
+type TypeKey = Pick<ShardKey, 'app' | 'type'>
 
 /** Stands where the keys of a shard's rows have the shard's number. */
 export const INDEX_TAG = 'index'
@@ -25,11 +25,11 @@ export const INDEX_TAG = 'index'
 export const indexKeys = {
   catalog: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedIndexes', ...type],
   /** The key is wholly nested, so each entry is a key group of its own, and a range can split between any two. */
-  entry: ([app, type]: TypeKey, indexId: number, ...rest: RowKey): RowKey => [
+  entry: ({ app, type }: TypeKey, indexId: number, ...rest: RowKey): RowKey => [
     [APP_KEY_TAG, app, type, INDEX_TAG, indexId, ...rest],
   ],
   /** These rows form one key group, just before the index's entries. */
-  readiness: ([app, type]: TypeKey, indexId: number, ...shard: [number] | []): RowKey => [
+  readiness: ({ app, type }: TypeKey, indexId: number, ...shard: [number] | []): RowKey => [
     [APP_KEY_TAG, app, type, INDEX_TAG, indexId],
     ...shard,
   ],
@@ -79,7 +79,7 @@ export function readinessWrites(
 ): RowWrite[] {
   const changed = [...before, ...after].filter((id) => before.includes(id) !== after.includes(id))
   return changed.map((id) => ({
-    key: indexKeys.readiness(shard, id, shard[2]),
+    key: indexKeys.readiness(shard, id, shard.number),
     value: after.includes(id) ? NO_VALUE : null,
   }))
 }

@@ -62,7 +62,8 @@ export function runCauseOf(sender: Sender, { predecessor }: RunEntityState, star
   const uses = isReusableId(key.id)
     ? [ordinalOf(erasedRuns, key.id), ordinalOf(predecessor?.inputs ?? NO_USES, input)]
     : []
-  return digest(salt, ...key.shard, key.id, start.owner, start.fairnessKey, input, ...uses)
+  const { app, type, number } = key.shard
+  return digest(salt, app, type, number, key.id, start.owner, start.fairnessKey, input, ...uses)
 }
 
 /** Whether the id was chosen by a user, and not generated for a child or a scheduled run. */

@@ -33,7 +33,7 @@ export function decodeBatch(shard: Shard, commits: readonly EncodedCommit[]): ob
 function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs: number): unknown {
   const { ports, router } = shard.host
   const { source } = shard.definition as ConsumerDefinition
-  const entity = sourceEntity(shard.key[0], source, id)
+  const entity = sourceEntity(shard.key.app, source, id)
   if (state === undefined)
     throw trimmedError(entity, revision, 'it was dead-lettered before the consumer had withState, so skip it')
   const snapshot = decode<Snapshot>(state)

@@ -53,6 +53,6 @@ export async function readDeadLetters(shard: Shard, id: string, limit: number): 
   // and may be of any size, so only the first letter is returned.
   const [first] = letters
   if (!withState || first === undefined || letters.every(({ state }) => state !== undefined)) return letters
-  first.state ??= (await readStates(db, sourceEntity(shard.key[0], source, id), [first.revision])).get(first.revision)
+  first.state ??= (await readStates(db, sourceEntity(shard.key.app, source, id), [first.revision])).get(first.revision)
   return [first]
 }

@@ -63,7 +63,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
     this.#shard = shard
     this.#ports = shard.host.ports
     this.#definition = shard.definition as ConsumerDefinition
-    this.#id = partitionId(shard.key[2], shard.definition.shards)
+    this.#id = partitionId(shard.key.number, shard.definition.shards)
     this.#crashGuard = new CrashGuard(shard, {
       state: () => this.#state(),
       commit: (record) => this.#commit(new BatchEffects(), [], record),
@@ -126,7 +126,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
    */
   async #waitUntilRegistered(): Promise<void> {
     const { type, shards, source } = this.#definition
-    const key = keys.entityTypes(this.#shard.key[0], type)
+    const key = keys.entityTypes(this.#shard.key.app, type)
     for (let checks = 0; ; checks++) {
       const row = await this.#shard.fetch(() => this.#ports.db.get<EntityTypeRow>(key))
       if (row?.source === source.type && row.shards === shards) return
@@ -193,7 +193,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
     if (missed === 0) return
     const { type, source } = this.#definition
     const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted before it read them`
-    const command = `holdfast consumer acknowledge ${type} --app ${this.#shard.key[0]}`
+    const command = `holdfast consumer acknowledge ${type} --app ${this.#shard.key.app}`
     const advice = `Replace it with a new consumer that has from: 'state', or accept the loss with: ${command}`
     this.#ports.logger.log('error', `${what}. ${advice}`)
   }

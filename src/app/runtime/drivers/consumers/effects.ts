@@ -138,7 +138,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
     effects.rows.set(encodedKey, { key, value })
   }
   return {
-    partition: shard.key[2],
+    partition: shard.key.number,
     signal,
     put(key, value, ...extra: unknown[]) {
       expectNoExtraArguments('ctx.put', extra, 'it takes a key and one value, and no options')

@@ -47,7 +47,10 @@ class Search {
     if (path.includes(id)) return []
     if (!this.#mayRead()) return null
     const { db, app } = this.#deps
-    const limiter = await readLimiter(db, { shard: [app, LIMITER.type, shardNumber(id, LIMITER.shards)], id })
+    const limiter = await readLimiter(db, {
+      shard: { app, type: LIMITER.type, number: shardNumber(id, LIMITER.shards) },
+      id,
+    })
     const { settings, holders } = limiter.state as LimiterState
     if (settings.concurrency === undefined || holders.size < settings.concurrency) return null
     const waits: Wait[] = []

@@ -365,7 +365,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 
   reconcile(worker: WorkerLink): Promise<void> {
-    const [, type, shard] = this.#shard.key
+    const { type, number: shard } = this.#shard.key
     return new Promise((resolve) => {
       worker.send({ op: 'list', type, shard }, (reply) => {
         for (const job of reply.type === 'jobs' && this.#shard.phase === 'owned' ? reply.jobs : NONE) {
@@ -512,7 +512,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    */
   #jobOf(run: RunState, queued: QueuedTask): Job {
     const { id, task, jobId } = queued
-    const [, type, shard] = this.#shard.key
+    const { type, number: shard } = this.#shard.key
     const node = workerNodeAt(run, jobId.node)
     const args =
       isFunctionRun(run) && node.number === FUNCTION_NODE
@@ -540,7 +540,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 
   #nameOf({ id, jobId }: QueuedTask): string {
-    return `${this.#shard.key[1]}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
+    return `${this.#shard.key.type}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
   }
 
   #isOwnershipConfirmed(maxAgeMs: number): boolean {

@@ -97,7 +97,7 @@ export async function prepareStart(values: RunValues, activation: Activation, ca
  * that was uploaded for its own id, because any other value could be deleted while the run needs it.
  */
 function inputScopeOf({ key: run }: Activation, { $largeValue: { key, item, isPaged } }: LargeValue): ValueKey {
-  const scope = [run.shard[1], run.id, INPUT_SCOPE, key[3]!]
+  const scope = [run.shard.type, run.id, INPUT_SCOPE, key[3]!]
   if (item === undefined && isPaged === undefined && scope.every((element, at) => element === key[at])) return scope
   const problem = 'the input is a reference to a large value of another run'
   throw new HoldfastError('INVALID_ARGUMENT', `${problem}; pass the value itself to app.start`)

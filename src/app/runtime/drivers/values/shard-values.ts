@@ -86,7 +86,11 @@ export class ShardValues {
       .store(pending)
       .then(
         async () =>
-          serveRequest(await this.#shard.load(key.id), { op: 'report', type: key.shard[1], id: key.id, args }, respond),
+          serveRequest(
+            await this.#shard.load(key.id),
+            { op: 'report', type: key.shard.type, id: key.id, args },
+            respond,
+          ),
         (error: unknown) => respond(retryableFailure(error)),
       )
       .catch(this.#shard.end)

@@ -90,7 +90,7 @@ export class ValueSweeper {
  */
 export async function eraseValuesOf(shard: Shard, id: string, lastVersion: number): Promise<void> {
   const { ports, router } = shard.host
-  const [app, workflow] = shard.key
+  const { app, type: workflow } = shard.key
   const deps = { db: ports.db, app, entityTypes: router.directory.entityTypes }
   const bucket = new ValueStorage(ports.db, app).bucketOf(workflow)
   await shard.commits.flushed()

@@ -61,7 +61,7 @@ export class WatchedPage {
     // `ViewWatchers` was made for the views of an entity in an owned shard. A page comes from the store, so any host
     // may serve it. It gets a stand-in shard whose ownership is always confirmed, and a made-up entity key.
     const shard = { ...services, confirmOwnership: (action: () => void) => action() }
-    const key = { shard: [this.#host.router.directory.app, type, 0], id: view } as const
+    const key = { shard: { app: this.#host.router.directory.app, type, number: 0 }, id: view } as const
     this.watchers = new ViewWatchers({ key, shard }, new Map())
   }
 

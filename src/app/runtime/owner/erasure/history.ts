@@ -35,12 +35,12 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   const upTo = exists ? Math.min(requested, latest) : nextRevision - 1
   const message = [...pending.messages.values()].find(({ revision }) => revision <= upTo)
   if (message !== undefined) {
-    const advice = `see: holdfast outbox list ${entityName(key)} --app ${shard.key[0]}`
+    const advice = `see: holdfast outbox list ${entityName(key)} --app ${shard.key.app}`
     return `its message ${message.name} to ${message.type}/${message.to} is not delivered yet; ${advice}`
   }
   await shard.commits.flushed()
   if (await hasRowsUpTo(shard, keys.index(shard.key, 'deadLetters', id), upTo))
-    return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key[0]}`
+    return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key.app}`
   if (latest === 0) {
     await recordErasure(shard)
     return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)
@@ -104,12 +104,12 @@ async function findConsumerObstacle(
   id: string,
   { upTo, version }: { upTo: number; version: number },
 ): Promise<Obstacle | null> {
-  const [app] = shard.key
+  const { app } = shard.key
   const advice = `see: holdfast consumer list --app ${app}`
   for (const { consumer, partition, consumedVersion } of await shard.fetch(() => readRetentionHolds(shard))) {
     if (consumedVersion < version)
       return `the consumer ${consumer} has not read it yet; let it catch up or delete it, ${advice}`
-    if (await hasRowsUpTo(shard, keys.index([app, consumer, partition], 'failedCommits', id), upTo))
+    if (await hasRowsUpTo(shard, keys.index({ app, type: consumer, number: partition }, 'failedCommits', id), upTo))
       return `the consumer ${consumer} has dead-lettered some of it; retry or skip those commits, ${advice}`
   }
   return null

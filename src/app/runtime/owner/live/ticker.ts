@@ -63,7 +63,7 @@ export class Ticker {
 
   /** The fraction of their interval by which this shard's ticks and checkpoints are ahead of the first group's. */
   get #phase(): number {
-    return (this.#shard.key[2] % GROUPS) / GROUPS
+    return (this.#shard.key.number % GROUPS) / GROUPS
   }
 
   /** The current time in ticks. */

@@ -55,7 +55,7 @@ export class ChangeTracker {
   }
 
   #add(key: RowKey, value: Uint8Array, version: number): void {
-    const [, , number] = shardOfRow(key)
+    const { number } = shardOfRow(key)
     const shard: ShardChanges = this.shards.get(number) ?? { end: { after: 0, changes: 0 }, firstRevisions: new Map() }
     this.shards.set(number, shard)
     if (key.length === 1) shard.end = { after: version, changes: decode<ShardRecord>(value).changes ?? 0 }

@@ -114,7 +114,10 @@ async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation
       ...operations,
     ])
   }
-  const span = { start: [...recordKey, null], end: keys.shardRecord([shard[0], shard[1], shard[2] + 1]) }
+  const span = {
+    start: [...recordKey, null],
+    end: keys.shardRecord({ app: shard.app, type: shard.type, number: shard.number + 1 }),
+  }
   let version = await commit(found.version, [isCurrent])
   while (version !== null) {
     const page: RowKey[] = []

@@ -70,9 +70,9 @@ export class SourceReader {
   async *read(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
     const { db } = this.#ports
     const { source, withState } = this.#consumer
-    const [app] = this.#shards[0]!
+    const { app } = this.#shards[0]!
     // The positions of this reader keep `initialAfterId`, but no later position is copied from them.
-    for (const shard of this.#shards) yield* readInitialStates(db, shard, this.#positionOf(shard[2]))
+    for (const shard of this.#shards) yield* readInitialStates(db, shard, this.#positionOf(shard.number))
     const commits = this.#readCommits(signal)
     if (!withState) return yield* commits
     for await (const items of commits) yield* withStates(db, items, (id) => sourceEntity(app, source, id))
@@ -122,9 +122,11 @@ export class SourceReader {
   ): AsyncGenerator<SourceItem[], ChangeTracker | null> {
     const tracker = new ChangeTracker(from, (stop) => this.#watch(from, stop), signal)
     try {
-      const oldestFirst = this.#shards.toSorted((a, b) => this.#positionOf(a[2]).after - this.#positionOf(b[2]).after)
+      const oldestFirst = this.#shards.toSorted(
+        (a, b) => this.#positionOf(a.number).after - this.#positionOf(b.number).after,
+      )
       for (const shard of oldestFirst) {
-        const changed = tracked?.shards.get(shard[2])
+        const changed = tracked?.shards.get(shard.number)
         if (tracked === null || changed !== undefined) yield* this.#catchUp(shard, changed)
       }
     } finally {
@@ -138,7 +140,7 @@ export class SourceReader {
       const key = change.key as RowKey
       // The shard record is written in every batch of commits. The empty id sorts it after them.
       const name = key.length === 1 ? { id: '', revision: 0 } : commitAt(key)
-      return change.deleted || name === null ? [] : [{ ...change, name, shard: shardOfRow(key)[2] }]
+      return change.deleted || name === null ? [] : [{ ...change, name, shard: shardOfRow(key).number }]
     })
     rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
     for (const { shard, name, version, value } of rows) {
@@ -151,12 +153,12 @@ export class SourceReader {
 
   async *#catchUp(shard: ShardKey, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
     const end = changed?.end ?? (await currentPosition(this.#ports.db, shard))
-    const { partial } = this.#positionOf(shard[2])
+    const { partial } = this.#positionOf(shard.number)
     if (partial !== undefined && partial.upTo > end.after) return
     if (partial !== undefined) yield* this.#scan(shard, partial, changed)
-    const { after, changes } = this.#positionOf(shard[2])
+    const { after, changes } = this.#positionOf(shard.number)
     if (end.after < after) return
-    if (end.changes === changes) yield [this.#advanceTo(shard[2], end)]
+    if (end.changes === changes) yield [this.#advanceTo(shard.number, end)]
     else yield* this.#scan(shard, { upTo: end.after, changesUpTo: end.changes }, changed)
   }
 
@@ -165,11 +167,11 @@ export class SourceReader {
    * the scan does not find have been deleted.
    */
   async *#scan(shard: ShardKey, bound: Bound, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
-    const start = this.#positionOf(shard[2])
+    const start = this.#positionOf(shard.number)
     for (const span of spansToScan(shard, start, changed)) yield* this.#scanSpan(shard, span, start, bound)
-    const found = this.#positionOf(shard[2]).changes
+    const found = this.#positionOf(shard.number).changes
     const changes = bound.changesUpTo ?? found
-    yield [{ ...this.#advanceTo(shard[2], { after: bound.upTo, changes }), missed: Math.max(0, changes - found) }]
+    yield [{ ...this.#advanceTo(shard.number, { after: bound.upTo, changes }), missed: Math.max(0, changes - found) }]
   }
 
   /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
@@ -183,7 +185,7 @@ export class SourceReader {
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
         const name = commitAt(key as RowKey)
         if (name !== null && version <= bound.upTo && !isConsumed(start, name, version))
-          items.push(this.#commitItem(shard[2], { ...name, bytes: value }, start.after, bound))
+          items.push(this.#commitItem(shard.number, { ...name, bytes: value }, start.after, bound))
         end = key as RowKey
         bytes += value.length
         rows++
@@ -225,9 +227,14 @@ function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: Shar
   return [{ start: keys.entity({ shard, id: '' }), end }]
 }
 
-function sourceShards({ source, shards: partitions }: ConsumerDefinition, [app, , partition]: ShardKey): ShardKey[] {
+function sourceShards(
+  { source, shards: partitions }: ConsumerDefinition,
+  { app, number: partition }: ShardKey,
+): ShardKey[] {
   const { type, shards } = source
-  return shardsOf({ app, type, shards }).filter((shard) => partitionOf(shard[2], { shards, partitions }) === partition)
+  return shardsOf({ app, type, shards }).filter(
+    (shard) => partitionOf(shard.number, { shards, partitions }) === partition,
+  )
 }
 
 /** The offset at which a partition starts. */
@@ -259,7 +266,7 @@ export async function writeOrigins(db: Holdfast, app: string, definition: Consum
 export async function expectSameOrigin(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
   const { type, source, shards, from } = definition
   if (from !== 'state') return
-  const origin = await readOrigin(db, keys.origin([app, type, 0], source.type, shards))
+  const origin = await readOrigin(db, keys.origin({ app, type, number: 0 }, source.type, shards))
   if (origin.from === 'state') return
   const problem = `the consumer ${type} has already started without from: 'state'`
   const advice = 'give it another name to start again, or use withState: true to get the states of later commits only'
@@ -272,7 +279,7 @@ async function currentOrigin(db: Holdfast, definition: ConsumerDefinition, parti
   const watchCursor = await newWatchCursor(db, shards)
   const startOf = async (shard: ShardKey): Promise<[number, ShardPosition]> => {
     const position = await currentPosition(db, shard)
-    return [shard[2], from === 'state' && position.after > 0 ? { ...position, initialAfterId: '' } : position]
+    return [shard.number, from === 'state' && position.after > 0 ? { ...position, initialAfterId: '' } : position]
   }
   return { from, watchCursor, positions: Object.fromEntries(await Promise.all(shards.map(startOf))) }
 }
@@ -288,6 +295,9 @@ async function newWatchCursor(db: Holdfast, shards: readonly ShardKey[]): Promis
 }
 
 function spanOf(shards: readonly ShardKey[]): Span {
-  const [app, type, first] = shards[0]!
-  return { start: keys.shardRecord([app, type, first]), end: keys.shardRecord([app, type, first + shards.length]) }
+  const { app, type, number: first } = shards[0]!
+  return {
+    start: keys.shardRecord({ app, type, number: first }),
+    end: keys.shardRecord({ app, type, number: first + shards.length }),
+  }
 }

@@ -36,7 +36,7 @@ export async function updateCatalog(
 export async function purgeDropped(db: Holdfast, stored: StoredEntityType, catalog: IndexCatalog): Promise<void> {
   const records = await readShardRecords(db, stored)
   if (!records.every((record) => hasCaughtUp(record?.indexes, catalog))) return
-  const type = [stored.app, stored.type] as const
+  const type = { app: stored.app, type: stored.type }
   for (const id of catalog.dropped) {
     await db.deleteRange({ start: indexKeys.readiness(type, id), end: indexKeys.readiness(type, id + 1) })
     for (const shard of shardsOf(stored)) await db.deleteRange({ prefix: keys.index(shard, 'entries', id) })

@@ -7,16 +7,13 @@ import type { Key } from '../../../../common/base/ids.js'
 import type { AnyQuery, BoundedSpan } from '../../../../common/base/index-keys.js'
 import type { RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
 import { entrySpan } from '../../../model/entity/indexes/rows.js'
-import { hash } from '../../../model/entity/rows.js'
+import { hash, type ShardKey } from '../../../model/entity/rows.js'
 
 export class IndexCursors {
   readonly #storedPrefix: string
   readonly #cursorPrefix: string
 
-  constructor(
-    type: readonly [app: string, type: string],
-    { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>,
-  ) {
+  constructor(type: Pick<ShardKey, 'app' | 'type'>, { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>) {
     const prefixOf = (indexId: number) => entrySpan(type, indexId, []).start.slice(0, -1)
     this.#storedPrefix = prefixOf(id)
     this.#cursorPrefix = prefixOf(hash(JSON.stringify([name, on])))

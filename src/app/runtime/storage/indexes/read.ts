@@ -69,8 +69,8 @@ export async function resolveIndex(directory: Directory, type: string, selector:
  * from its shard's range, and the index's range may not know it yet. So this asks the ranges of the shards.
  */
 export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredEntityType): Promise<Version> {
-  const last = keys.shardRecord([app, type, shards - 1])
-  return latestVersionOf(db, { start: keys.shardRecord([app, type, 0]), end: [...last, null] })
+  const last = keys.shardRecord({ app, type, number: shards - 1 })
+  return latestVersionOf(db, { start: keys.shardRecord({ app, type, number: 0 }), end: [...last, null] })
 }
 
 /** Returns the spans on which the result of a query depends. */
@@ -79,7 +79,7 @@ export function indexSpans(stored: IndexLocation, query: AnyQuery) {
   const { start, end } = spanOf(stored, query)
   return {
     entries: { start: decodeKey(start), end: decodeKey(end) },
-    readiness: { prefix: indexKeys.readiness([app, type], index.id) },
+    readiness: { prefix: indexKeys.readiness({ app, type }, index.id) },
   }
 }
 
@@ -103,13 +103,15 @@ export async function countIndex(db: Holdfast, stored: IndexLocation, query: Any
 }
 
 function spanOf({ app, type, index }: IndexLocation, query: AnyQuery) {
-  return querySpan(query, (values) => entrySpan([app, type], index.id, keyValues(index.on, values, { isPrefix: true })))
+  return querySpan(query, (values) =>
+    entrySpan({ app, type }, index.id, keyValues(index.on, values, { isPrefix: true })),
+  )
 }
 
 async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at: Version) {
   const limit = pageLimitOf(query)
   const { reverse = false } = query
-  const cursors = new IndexCursors([stored.app, stored.type], stored.index)
+  const cursors = new IndexCursors(stored, stored.index)
   const { start, end } = cursors.unread(spanOf(stored, query), query)
   // One more row shows whether another page follows.
   const scan = { start: decodeKey(start), end: decodeKey(end), reverse, limit: limit + 1 }

@@ -62,9 +62,9 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
 
 /** Reads the committed state of a partition. One that has not started yet gets the offset at which it will start. */
 export async function readPartitionState(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
-  const key = { shard, id: partitionId(shard[2], partitions) }
+  const key = { shard, id: partitionId(shard.number, partitions) }
   const { tail } = await readTail(db, key)
-  const state = new EntityMachine(partitionDefinition(shard[1], partitions), key, tail, appLimits)
+  const state = new EntityMachine(partitionDefinition(shard.type, partitions), key, tail, appLimits)
     .state as PartitionState
   return { ...state, offset: state.offset ?? (await readOrigin(db, keys.origin(shard, source, partitions))) }
 }

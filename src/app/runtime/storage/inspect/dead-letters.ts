@@ -17,7 +17,7 @@ export async function* readDeadLetters(
   const first = last === undefined ? 0 : shardNumber(last.id, stored.shards)
   for (const shard of shardsOf(stored).slice(first)) {
     const prefix = keys.index(shard, 'deadLetters')
-    const start = last && shard[2] === first ? [...deadLetterKey({ shard, id: last.id }, last), null] : prefix
+    const start = last && shard.number === first ? [...deadLetterKey({ shard, id: last.id }, last), null] : prefix
     for await (const { key, value } of db.scan<DeadLetterMessage>({ start, end: [...prefix, 0] })) {
       const { message, ...cause } = value
       const { id, type, to, name, args, issuedAt } = message

@@ -25,9 +25,9 @@ export async function* listFailures(
   const records = await readShardRecords(db, type)
   const first = after === undefined ? 0 : shardNumber(after, type.shards)
   for (const shard of shardsOf(type).slice(first)) {
-    if (!records[shard[2]]?.failures?.[kind]) continue
+    if (!records[shard.number]?.failures?.[kind]) continue
     const prefix = keys.index(shard, 'failures')
-    const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
+    const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key, value } of db.scan<EntityFailure[]>({ start, end: [...prefix, 0] })) {
       const failure = value.find((each) => each.kind === kind)
       if (failure !== undefined) yield { id: parseIdIndexKey(key).id, failure }

@@ -45,11 +45,11 @@ export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
   const id = journalIdOf(key, run)
   const valid = validTurns(await readStoredEntries(db, id, { from: 0, to: entries })).map(([, turn]) => turn)
   const turns = ((await withSpilledValues(db, id, valid)) as StoredTurn[]).map(publicTurnOf)
-  const storage = new ValueStorage(db, key.shard[0])
+  const storage = new ValueStorage(db, key.shard.app)
   const load = async (value: unknown) =>
     isLargeValue(value) ? decode(await storage.load(value, scopeOf(entityName(key), run))) : value
   const input = await load(roundInputOf(run))
-  const journal: Journal = { workflow: key.shard[1], id: key.id, version: run.version, round, input, turns }
+  const journal: Journal = { workflow: key.shard.type, id: key.id, version: run.version, round, input, turns }
   return { journal, load }
 }
 

@@ -41,7 +41,7 @@ const WAITERS_LISTED = 20
 export async function* readLimits(db: Holdfast, app: string, name?: string): AsyncGenerator<LimitStatus> {
   for await (const id of entityIds(db, { app, ...LIMITER }, 'all')) {
     if (name !== undefined && parseLimiterId(id).name !== name) continue
-    const key: EntityKey = { shard: [app, LIMITER.type, shardNumber(id, LIMITER.shards)], id }
+    const key: EntityKey = { shard: { app, type: LIMITER.type, number: shardNumber(id, LIMITER.shards) }, id }
     const machine = await readLimiter(db, key)
     if (machine.exists) yield await statusOf(db, key, machine.state as LimiterState)
   }

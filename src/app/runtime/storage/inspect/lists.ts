@@ -58,7 +58,7 @@ export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: nu
 }
 
 export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
-  return Array.from({ length: shards }, (_, number) => [app, type, number])
+  return Array.from({ length: shards }, (_, number) => ({ app, type, number }))
 }
 
 export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
@@ -118,7 +118,7 @@ export async function* entityIds(
   const first = after === undefined ? 0 : shardNumber(after, type.shards)
   for (const shard of shardsOf(type).slice(first)) {
     const prefix = keys.index(shard, index)
-    const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
+    const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true })) yield parseIdIndexKey(key).id
   }
 }

@@ -26,14 +26,14 @@ export async function* listWaitingMessages(
   const { app, type, shards } = stored
   const senders = id === undefined ? possibleSenders(db, stored) : [id]
   for await (const each of senders)
-    yield* await readWaitingMessages(db, { shard: [app, type, shardNumber(each, shards)], id: each })
+    yield* await readWaitingMessages(db, { shard: { app, type, number: shardNumber(each, shards) }, id: each })
 }
 
 /** An entity with a waiting message has an entry in the timer index that is no later than the message. */
 async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGenerator<string> {
   const records = await readShardRecords(db, stored)
   for (const shard of shardsOf(stored)) {
-    const lastCommitAt = records[shard[2]]?.lastCommitAt
+    const lastCommitAt = records[shard.number]?.lastCommitAt
     if (lastCommitAt === undefined) continue
     const end = keys.index(shard, 'timers', lastCommitAt + 1)
     // An entry can move to a later page meanwhile.

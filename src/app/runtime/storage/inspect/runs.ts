@@ -34,7 +34,7 @@ const ROUND_ATTEMPTS_MAX = 10
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
   try {
     return await readInCurrentRound(db, key, async (run) => {
-      const graph = graphOf(key.shard[1], key.id, run)
+      const graph = graphOf(key.shard.type, key.id, run)
       return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
     })
   } catch (error) {
@@ -46,7 +46,7 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
 
 /** Like `readGraph`, but leaves out the steps that a function has finished with, and so never reads a journal. */
 export async function readOpenGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  return graphOf(key.shard[1], key.id, await readRun(db, key))
+  return graphOf(key.shard.type, key.id, await readRun(db, key))
 }
 
 /** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
@@ -94,7 +94,7 @@ function isMissingValue(error: unknown): boolean {
 
 export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
   const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
-  const { run } = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, appLimits).state as RunEntityState
+  const { run } = new EntityMachine(genericWorkflow(key.shard.type), key, tail, appLimits).state as RunEntityState
   if (run === undefined) throw runNotFound(key.id)
   return run
 }
@@ -145,7 +145,7 @@ export async function readStuckReason(
 ): Promise<string> {
   if (status !== 'stuck') return ''
   try {
-    const { stuckOn } = await readOpenGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
+    const { stuckOn } = await readOpenGraph(db, { shard: { app, type, number: shardNumber(id, shards) }, id })
     if (stuckOn === undefined) return ''
     return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
   } catch (error) {
@@ -197,7 +197,7 @@ export async function* searchRuns(
     .flatMap((record) => index.buffered(record))
     .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
   const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
-    const present = statuses.filter((status) => records[shard[2]]?.counts?.[status])
+    const present = statuses.filter((status) => records[shard.number]?.counts?.[status])
     return present.map((status) => index.newestFirst(shard, { status, sinceMs, before: last }))
   })
   unread.push(buffered.sort((a, b) => compareRuns(b, a)).values())
@@ -246,7 +246,7 @@ export async function selectOpenRuns(
   const shards = shardsOf(workflow).values()
   const scanRemainingShards = async () => {
     for (const shard of shards) {
-      const record = records[shard[2]]
+      const record = records[shard.number]
       if (!statuses.some((each) => record?.counts?.[each])) continue
       for (const run of index.buffered(record)) consider(run)
       for (const run of await index.snapshot(shard, span)) consider(run)

@@ -13,6 +13,6 @@ export async function readSchedules(db: Holdfast, app: string): Promise<Schedule
 }
 
 export async function readSchedulerState(db: Holdfast, app: string): Promise<SchedulerState> {
-  const key: EntityKey = { shard: [app, SCHEDULER.type, 0], id: SCHEDULER.id }
+  const key: EntityKey = { shard: { app, type: SCHEDULER.type, number: 0 }, id: SCHEDULER.id }
   return new EntityMachine(scheduler, key, (await readTail(db, key)).tail, appLimits).state as SchedulerState
 }

@@ -80,7 +80,7 @@ function hasDropped(run: RunState, round: number): boolean {
 export async function readRunIfPresent({ db, app, entityTypes }: LivenessDeps, workflow: string, id: string) {
   const shards = entityTypes.get(workflow)?.shards
   if (shards === undefined) return undefined
-  const key: EntityKey = { shard: [app, workflow, shardNumber(id, shards)], id }
+  const key: EntityKey = { shard: { app, type: workflow, number: shardNumber(id, shards) }, id }
   const { tail } = await readTail(db, key)
   return (new EntityMachine(genericWorkflow(workflow), key, tail, appLimits).state as RunEntityState).run
 }

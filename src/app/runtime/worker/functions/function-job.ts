@@ -203,7 +203,7 @@ export class FunctionJob implements WorkerJob {
       checksDeterminism: ports.checksReplay,
       valueScope: valueScopeOf(this.job),
     }
-    const journal = { run: { shard: [app, type, shard] as const, id }, startedAt: jobId.startedAt, round }
+    const journal = { run: { shard: { app, type, number: shard }, id }, startedAt: jobId.startedAt, round }
     return new JournaledExecution(ports, call, journal, logFieldsOf(this.job))
   }
 

@@ -25,7 +25,7 @@ import { CommittedResult, type ExecutionHost, unstorableMessage } from '../execu
 /** Returns a task that runs the handler of `step` as the callback of a transaction, unless that has committed before. */
 export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: Job): TaskDefinition {
   const { type, shard, id, jobId } = job
-  const intentId = { run: { shard: [host.app, type, shard] as const, id }, ...jobId }
+  const intentId = { run: { shard: { app: host.app, type, number: shard }, id }, ...jobId }
   const resultKey = intentKey(intentId, 'result')
 
   async function runOnce(tx: Transaction, context: TaskContext): Promise<SizedValue> {

@@ -7,7 +7,7 @@ import { deployKeys, type HomeRow } from '../../../../../src/common/base/app-key
 import { upTo } from '../../entities/fixtures.js'
 import { type Scenario, withHost } from '../fixtures.js'
 
-const SHARD = ['test', 'key', 0] as const
+const SHARD = { app: 'test', type: 'key', number: 0 }
 const key = fn('key', { shards: 1, retention: '1h' }, (ctx) => ctx.idempotencyKey)
 
 async function markRestored({ cluster, app }: Scenario): Promise<void> {
