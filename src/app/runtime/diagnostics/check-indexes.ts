@@ -38,8 +38,13 @@ interface IndexCheckDeps {
 }
 
 /**
- * Verifies the declared indexes of one entity type in two steps. The states are compared with the entries that their
- * shards have recorded, and those with the rows that readers see.
+ * Verifies the indexes that the user has declared for one entity type, as a part of `check`.
+ *
+ * An entity's index entries are stored twice: as the rows that queries read, and as a *recorded* copy in the entity's
+ * shard, from which its host knows what to delete when the state changes. So there are two comparisons. `addEntity`
+ * compares the state with the recorded entries, and `finish` compares the recorded entries with the rows.
+ *
+ * The *catalog* lists the type's indexes. A shard's *progress* says which of them it has completed or is building.
  */
 export class IndexCheck {
   readonly #deps: IndexCheckDeps
@@ -107,12 +112,16 @@ export class IndexCheck {
     return progress !== undefined && maintainedIds(progress).includes(index.id)
   }
 
-  /** Whether the shard's entries come from states of the form that the check has. */
+  /**
+   * Whether the shard's entries were computed from states of the same version as the checked one, and with no more
+   * backfills (fields that `holdfast dev` has added). Otherwise, or while they are being recomputed, they may differ.
+   */
   #wasIndexedAs({ schemaVersion, backfills }: CheckedState, { code, refreshFrom }: IndexProgress): boolean {
     if (refreshFrom !== null || code.schemaVersion !== this.#deps.catalog.current.schemaVersion) return false
     return code.schemaVersion === schemaVersion && code.backfills <= backfills
   }
 
+  /** A shard must have a readiness row, which queries look for, exactly if its progress says that it is complete. */
   async #checkReadiness(index: RegisteredIndex): Promise<void> {
     const { view, type, report } = this.#deps
     const rows = await view.getMany(shardsOf(type).map((shard) => indexKeys.readiness(shard, index.id, shard.number)))
@@ -143,6 +152,7 @@ export class IndexCheck {
     return count
   }
 
+  /** Reports rows that no shard has recorded. If the number of rows is as expected, there are none. */
   async #findStrayRows(index: RegisteredIndex, expectedCount: number): Promise<void> {
     const { view } = this.#deps
     const { app, type, shards } = this.#deps.type
@@ -168,6 +178,7 @@ export class IndexCheck {
   }
 }
 
+/** Whether the entity should be in the index already. A build goes through the ids in order, and has reached `from`. */
 function isCompleteFor(entityId: string, { ready, builds }: IndexProgress, index: RegisteredIndex): boolean {
   return ready.includes(index.id) || builds.some(({ id, from }) => id === index.id && compareIds(entityId, from) < 0)
 }

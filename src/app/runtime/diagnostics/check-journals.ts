@@ -3,18 +3,25 @@ import { type JournalEntry, parseJournalKey } from '../../model/workflow/rows/jo
 import type { RunEntityState } from '../../model/workflow/state/run.js'
 import { isFinished, nodesOf } from '../../model/workflow/state/run.js'
 
-/** The rows of one round of one run. */
+/** The journal rows of one round of one run. `startedAt` tells the run from earlier runs with the same id. */
 interface StoredRound {
   readonly startedAt: number
   readonly round: number
   /** The number of entries in each row, by the index of its first. */
   readonly rows: Map<number, number>
-  /** The steps that have a value row, and those whose turn refers to one. */
+  /** The numbers of the steps whose result or error has a row of its own. */
   readonly values: Set<number>
+  /** The numbers of the steps whose journal entry says that there is such a row. */
   readonly spilled: number[]
 }
 
-/** Checks that the journals of a shard belong to its runs, and that those of open runs are complete. */
+/**
+ * Checks that the journals of a shard belong to its runs, and that those of unfinished runs are complete.
+ *
+ * A *journal* lists the outcomes that a workflow function has received in one *round*, which is the part of a run
+ * between two calls of `continueAsNew`. An outcome that is too large for its entry is *spilled* to a row of its own.
+ * `check` adds all journal rows of a shard first, and then calls `finish` for each entity.
+ */
 export class JournalCheck {
   readonly #rounds = new Map<string, StoredRound[]>()
 
@@ -42,7 +49,8 @@ export class JournalCheck {
 
   /** Yields the problems of one entity's journal. */
   *finish(id: string, { run, predecessor }: RunEntityState): Generator<string> {
-    // The journals of replaced runs are erased in the background.
+    // `predecessor` is an earlier run with this id. Its journals, and older ones, are still being erased, so ignore
+    // them.
     const rounds = (this.#rounds.get(id) ?? []).filter(({ startedAt }) => startedAt > (predecessor?.startedAt ?? -1))
     this.#rounds.delete(id)
     const state = run?.function
@@ -50,15 +58,17 @@ export class JournalCheck {
       rounds.some(({ startedAt, round }) => state === undefined || startedAt !== run!.startedAt || round > state.round)
     )
       yield 'it has the journal of another run or round'
-    // Retention erases a long journal before its run.
+    // The cleanup of a finished run erases its journal first, so that journal may be incomplete.
     if (state === undefined || isFinished(run!.status)) return
     const current = rounds.find(({ startedAt, round }) => startedAt === run!.startedAt && round === state.round)
     const { rows = new Map<number, number>(), values = new Set(), spilled = [] } = current ?? {}
+    // Follow the rows from index 0. Each must begin where the previous one ends.
     let length = 0
     for (let count = rows.get(0); count; count = rows.get(length)) length += count
     const total = [...rows.values()].reduce((sum, count) => sum + count, 0)
     if (length !== state.entries || total !== length)
       yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${state.entries}`
+    // Steps that are still in the run's state can have spilled results too.
     const waiting = nodesOf(run!).flatMap(({ number, spilledBytes }) => (spilledBytes === undefined ? [] : [number]))
     const lost = [...spilled, ...waiting].find((step) => !values.has(step))
     if (lost !== undefined) yield `its journal lacks the result of step ${lost}`

@@ -5,7 +5,10 @@ import { childrenOf } from '../../model/workflow/state/status.js'
 import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/liveness.js'
 import { ValueStorage } from '../storage/values/storage.js'
 
-/** Checks that the large values of runs exist, and finds those that belong to no run. It loads none of them. */
+/**
+ * Checks the *large values* of workflow runs, which are stored in a bucket while the run holds only a reference. It
+ * reports references whose value is missing, and values that belong to no run. It loads none of them.
+ */
 export class LargeValueCheck {
   readonly #deps: LivenessDeps
   readonly #storage: ValueStorage
@@ -17,15 +20,20 @@ export class LargeValueCheck {
     this.#storage = new ValueStorage(deps.db, deps.app)
   }
 
+  /** Collects the references in a run's state. `name` is `workflow/id`. */
   add(name: string, run: RunState): void {
     const nodes = nodesOf(run)
+    // The run's result and each argument of a step are either an edge from another step, or a constant value.
     const inputs = [run.result, ...nodes.flatMap(({ spec }) => spec.inputs)]
     const values = [
       run.input,
       ...inputs.map((input) => !isEdge(input) && input.value),
       ...nodes.flatMap((node) => [node.value, ...(childrenOf(node)?.results ?? [])]),
     ]
+    // A step with many child runs stores their results in a chain of pages. Only the last page is checked.
     const pages = nodes.map(childrenOf).flatMap((children) => (children?.lastPage ? [children.lastPage] : []))
+    // A reference to a value of an unrelated run can never be loaded, so it does not matter whether that value
+    // exists.
     for (const key of [...values.filter(isLargeValue).map(({ $largeValue }) => $largeValue.key), ...pages])
       if (isUnderSameRoot(key, scopeOf(name, run))) this.#referenced.set(JSON.stringify(key), name)
   }
@@ -33,13 +41,14 @@ export class LargeValueCheck {
   async *problems(): AsyncGenerator<string> {
     for (const [text, name] of this.#referenced) {
       const key: ValueKey = JSON.parse(text)
-      // The run may have been erased since it was read, so that is checked second.
+      // The run may have been erased with its values since we read it. So ask afterwards whether the value is still
+      // needed.
       if (!(await this.#storage.exists(key)) && (await isNeeded(this.#deps, key)))
         yield `${name}: its large value ${text} is missing`
     }
   }
 
-  /** Garbage is no inconsistency, because the sweep runs only every so often. */
+  /** Reports unneeded values and abandoned uploads. They are only warnings, because hosts delete them periodically. */
   async *warnings(nowMs: number): AsyncGenerator<string> {
     for (const [workflow, { category }] of this.#deps.entityTypes) {
       if (category !== 'workflow') continue

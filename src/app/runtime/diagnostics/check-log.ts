@@ -14,7 +14,7 @@ import { toStoredTimer } from '../../model/entity/timers.js'
 import { decode } from '../../model/entity/values.js'
 import { hasRecord } from '../owner/calls/idempotency.js'
 
-/** An entity's state, with the version and the number of backfills that it has. */
+/** An entity's state, with its version and its number of *backfills* (fields that `holdfast dev` has added to it). */
 export interface CheckedState {
   readonly state: unknown
   readonly schemaVersion: number
@@ -24,8 +24,14 @@ export interface CheckedState {
 }
 
 /**
- * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
- * since the last snapshot in memory.
+ * Verifies the log of one entity, whose rows must be added oldest first.
+ *
+ * A log has one commit per revision, and some commits also have a snapshot. The check replays the commits, and compares
+ * the result with each snapshot: both the state and the *pending work*, which is the timers, the undelivered messages
+ * and the connected (*present*) callers. Messages that do not fit into a snapshot are stored in *overflow rows*, and
+ * the snapshot only counts them.
+ *
+ * It keeps only the call ids and the commits since the last snapshot in memory.
  */
 export class LogCheck {
   readonly key: EntityKey
@@ -33,7 +39,7 @@ export class LogCheck {
   revision = 0
   /** The pending work according to the rows added so far. Null before the first snapshot. */
   pending: PendingWork | null = null
-  /** For calls with an idempotency record, the time from which the key may be used for a new call. */
+  /** By call id, when the call's idempotency key expires. After that, a call with the same id is no duplicate. */
   readonly #keyExpiries = new Map<string, number>()
   /** Maps each call id seen so far to the revision of its commit. */
   readonly calls = new Map<string, number>()
@@ -77,6 +83,7 @@ export class LogCheck {
       this.pending = null
       this.#snapshot = null
     }
+    // Some logs begin without a snapshot, from an empty state. Treat that state as the first snapshot.
     const origin = emptySnapshotBefore(commit)
     if (origin !== null) this.#compare(origin, commit)
     if (this.pending !== null) {
@@ -107,6 +114,8 @@ export class LogCheck {
     if (cause.kind === 'timer' && timeMs < pending.timers.dueMsOf(cause.name))
       report(`fires the timer ${cause.name}, which was not due`)
     if (cause.kind === 'settlement' && !pending.messages.has(cause.messageId)) {
+      // A commit *settles* a message once it is delivered or given up. An unknown message may be one of the overflow
+      // messages from before the first snapshot, of which we know only the number.
       if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
       else report(`settles the message ${cause.messageId}, which was not pending`)
     }
@@ -172,6 +181,7 @@ export class LogCheck {
     if (this.#nextSnapshot !== null) this.#report(`snapshot ${this.#nextSnapshot.revision} has no commit`)
   }
 
+  /** Compares a snapshot with the replay of the commits before it, and then makes it the base of the further replay. */
   #compare(snapshot: Snapshot, { deltas, cause }: Commit): void {
     const { overflowCount = 0 } = snapshot
     const overflow = this.#loggedOverflow()

@@ -7,7 +7,13 @@ import {
 } from '../../model/workflow/rows/output-rows.js'
 import type { RunState } from '../../model/workflow/state/run.js'
 
-/** Verifies the output rows of one shard. They arrive in descending key order, before the logs of their runs. */
+/**
+ * Verifies the output of one shard's workflow runs, as a part of `check`.
+ *
+ * A run's *output* is a stream of events that its steps write while they work. Each event has a *position*, `[revision,
+ * offset]`, where the offset counts the events since that commit of the run. A row holds *segments* of consecutive
+ * events, and its key has the position of its last event. Rows arrive newest first, and before the logs of their runs.
+ */
 export class OutputCheck {
   /** By run id, the newest revision of its stream, and the earliest position that has been seen. */
   readonly #streams = new Map<string, { readonly revision: number; earliest: Position | null }>()
@@ -37,6 +43,7 @@ export class OutputCheck {
     }
   }
 
+  /** Call this once a run's log has been read. `revision` is that of its last commit. */
   addLog(id: string, revision: number, run: RunState | undefined): void {
     const stream = this.#streams.get(id)
     if (stream === undefined) return

@@ -7,7 +7,10 @@ import {
   statusIndexEntry,
 } from '../../model/entity/shard-summary.js'
 
-/** Checks that a shard's run index and counters match the runs that it actually stores. */
+/**
+ * Checks that a shard's indexes and counters of workflow runs match the runs that it actually stores. It adds 1 for
+ * everything that is stored, and subtracts 1 for everything that a run should have, so all sums must end at 0.
+ */
 export class RunIndexCheck {
   /** For each index entry and counter, the stored count minus the expected count. Only mismatches are kept. */
   readonly #excess = new Map<string, number>()
@@ -16,12 +19,14 @@ export class RunIndexCheck {
     this.#add(`index entry ${JSON.stringify(entry)}`, times)
   }
 
+  /** Subtracts the entries and counts that a run should have. `listing` has the run's status, labels and the like. */
   expect(id: string, listing: Listing): void {
     const entries = [statusIndexEntry, busyIndexEntry, descendantIndexEntry].map((entryOf) => entryOf(id, listing))
     for (const entry of [...entries, ...labelIndexEntries(id, listing)]) if (entry !== null) this.found(entry, -1)
     for (const name of [listing.status, ...listing.tags()]) this.#add(`counter ${name}`, -1)
   }
 
+  /** Adds the counters in the shard's record, and the entries there that have no row yet. Returns the mismatches. */
   finish(record: ShardRecord | undefined): string[] {
     for (const entry of record?.bufferedEntries ?? []) this.found(entry)
     for (const [name, count] of Object.entries(record?.counts ?? {})) this.#add(`counter ${name}`, count)

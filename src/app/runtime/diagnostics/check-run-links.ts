@@ -24,10 +24,12 @@ interface StoredRun extends RunEntityState {
 }
 
 /**
- * Checks that no step waits for a child or a reply that will never come, and that no child outlives its parent.
+ * Checks that no step of a workflow run waits for a child run or a reply that will never come, and that no child
+ * outlives its parent.
  *
- * A message between a parent and its child may be under way. So a link that only one side has is merely suspicious, and
- * both runs are read again, in an order in which their progress cannot look like a broken link.
+ * A *link* should be known to both sides: the parent waits for the child, and the child has yet to report to the
+ * parent. `add` pairs them up. A link that only one side has is merely suspicious, because a message between them may
+ * be under way in an *outbox*, the sender's undelivered messages. So `finish` reads both runs again.
  */
 export class RunLinkCheck {
   readonly #db: Holdfast
@@ -61,6 +63,12 @@ export class RunLinkCheck {
     }
   }
 
+  /**
+   * Yields the links that are really broken. The runs keep running, so the order of the reads matters. The parent comes
+   * first: if its outbox has nothing for the child, the child has already received its start or cancellation. If the
+   * child has then ended with an empty outbox, its report has been delivered, and a second read of the parent must show
+   * it.
+   */
   async *finish(): AsyncGenerator<string> {
     for (const [childName, parentName] of this.#unmatched) {
       const parent = await this.#read(parentName).catch(skipOtherFormat)
@@ -83,6 +91,7 @@ export class RunLinkCheck {
     }
   }
 
+  /** The first side to report a link adds it, and the second removes it. */
   #addLink(child: string, parent: string): void {
     if (!this.#unmatched.delete(child)) this.#unmatched.set(child, parent)
   }
@@ -100,7 +109,10 @@ export class RunLinkCheck {
   }
 }
 
-/** A late result can reopen a child that has already reported its end. */
+/**
+ * Whether a child has yet to report its end, so that its parent should be waiting for it. A task's result that arrives
+ * late can reopen a child that has already reported, and the parent does not wait for such a child.
+ */
 function isAwaited(run: RunState): boolean {
   return !hasOutcome(run) && !actionsOf(run).some(({ hasLateResult }) => hasLateResult)
 }

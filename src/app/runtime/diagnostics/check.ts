@@ -1,3 +1,10 @@
+/**
+ * The consistency check of an app's stored data, like `fsck`. It scans one snapshot of the store backward, and passes
+ * the rows of each shard (a hash partition of an entity type) to a `ShardCheck`.
+ *
+ * A *live state* is an entity's optional second state, which changes in memory many times a second, and is stored only
+ * as a *checkpoint*. Workflow *runs* are entities too.
+ */
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, notFound } from '../../../common/base/arguments.js'
@@ -102,6 +109,7 @@ export interface CheckResult {
 }
 
 const LINES_MAX = 1_000
+/** A timer or message that has been due for this long gets a warning. */
 const STUCK_MS = 20_000
 
 /**
@@ -154,6 +162,8 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
       const key = shardOfRow(row.key as RowKey)
       const { type, number } = key
       const stored = entityTypes.get(type)
+      // The rows of the indexes that users declare have `INDEX_TAG` in place of a shard number. `IndexCheck` reads
+      // those.
       if (stored === undefined || (number as unknown) === INDEX_TAG) continue
       if (shard?.key.type !== type || shard.key.number !== number) {
         shard?.finish()
@@ -201,16 +211,27 @@ interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
 }
 
 /**
- * Verifies one shard. Rows arrive in descending key order: indexes, each log from oldest to newest, the shard record.
+ * Verifies one shard. Rows arrive in descending key order, which is:
+ *
+ * 1. The built-in indexes, `[shard, [indexName], …]`. What they say about each entity is collected in the fields below.
+ * 2. The entities' logs, each from its oldest commit to its newest: `[shard, id, …]`. At the end of a log, the entity
+ * is compared with what was collected for it, and its id is removed from those collections.
+ * 3. The shard record, `[shard]`, which has the counters, and is rewritten with every batch.
+ *
+ * An id that is still in a collection at the end has index rows but no log.
  */
 class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
+  /** The ids in the index `all`, which must list exactly the existing entities, except runs. */
   readonly #listed = new Set<string>()
   readonly #suspended = new Set<string>()
   readonly #checkpointed = new Set<string>()
+  /** The ids whose logs are scheduled for cleanup. */
   readonly #inRetentionIndex = new Set<string>()
+  /** By id, the time from which the timer index says that the entity may have a timer or message due. */
   readonly #timerIndex = new Map<string, number>()
+  /** By id, the undelivered messages that did not fit into the entity's snapshot. */
   readonly #overflowRows = new Map<string, PendingMessage[][]>()
   readonly #failures = new Map<string, readonly EntityFailure[]>()
   readonly #runIndexes = new RunIndexCheck()
@@ -290,7 +311,10 @@ class ShardCheck {
     this.#report('warnings', id, `the ${timerLabel(name)} is overdue: ${cause}`)
   }
 
-  /** A recorded failure counts at any age, because the age is unknown while the app has no host, as when it sleeps. */
+  /**
+   * Whether a timer or message is overdue, or has a recorded failure. A failure counts at any age, because `nowMs`
+   * comes from the hosts' heartbeats, and so stands still while the app has no host.
+   */
   #isStuck(id: string, kind: EntityFailure['kind'], subject: string, sinceMs: number): boolean {
     return this.#context.nowMs - sinceMs > STUCK_MS || this.#errorOf(id, kind, subject) !== undefined
   }
@@ -366,9 +390,12 @@ class ShardCheck {
     const { pending, revision, calls, rejected } = log
     const report = (problem: string) => this.#report('problems', id, problem)
     const machine = log.finish()
+    // `machine` is the loaded entity, if its definition is known. Only a run has a `listing`, its data for the run
+    // indexes.
     const { state, listing = null } = machine ?? {}
     if (log.exists) this.#context.indexes?.addEntity(log.key, this.#suspended.has(id) ? null : log.finalState(machine))
     const wakeAt = this.#timerIndex.get(id) ?? null
+    // The argument is the period to which the time is rounded down, so 1 ms gives the exact time of the earliest work.
     const firstMs = pending?.requiredWakeAt(1) ?? null
     this.#timerIndex.delete(id)
     if (shardNumber(id, shards) !== this.key.number) report(`it does not belong in shard ${this.key.number}`)

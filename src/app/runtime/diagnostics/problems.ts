@@ -1,6 +1,13 @@
 /**
- * Finds what needs an operator's attention, for the console and the CLI. It reads only shard records and the indexes of
- * problems, so its cost depends on the number of shards, and not on the number of entities.
+ * Finds what needs an operator's attention, for the console and the CLI. It reads the counters in each shard's record,
+ * the indexes that list problems, and one example of each problem. So its cost depends on the number of shards, and not
+ * on the number of entities.
+ *
+ * The less obvious kinds of problem:
+ * - `tick`, `presence`: the periodic update of a real-time entity, or its handler for users who come and go, throws.
+ * - `suspended`: an entity was stopped because its code did not return.
+ * - `outbox`: an entity's messages cannot be delivered. A `deadLetter` is a message that has failed for good.
+ * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
  */
 import type { Holdfast } from '../../../client/types.js'
 import type { EntityCategory } from '../../model/entity/definition.js'
@@ -118,7 +125,10 @@ export async function readTypeProblems(
   return [...found, ...unchecked].map((finding) => ({ app, type, category, ...finding }))
 }
 
-/** Makes a read that fails or is too slow a finding of its own, so that it neither hides others nor passes for health. */
+/**
+ * Turns a read that fails or is too slow into an `unchecked` finding. The other checks can then still report theirs,
+ * and the failure is not mistaken for a healthy result.
+ */
 export async function orUnchecked<T>({ signal }: ProblemQuery, read: () => Promise<T[]>): Promise<(T | Finding)[]> {
   try {
     return await unlessAborted(read(), signal)
@@ -156,6 +166,7 @@ function findFailures(kind: FailureKind): Check {
     const count = sum(records.map((record) => record?.failures?.[kind] ?? 0))
     const first = count === 0 ? undefined : await firstOf(listFailures(db, type, kind))
     if (first === undefined) return []
+    // A shard records only a limited number of failures, so there may be more if one has reached that limit.
     const isPartial = records.some((record) => sum(Object.values(record?.failures ?? {})) >= COUNTED_ROWS_MAX)
     return [{ kind, count, isPartial, id: first.id, cause: describeEntityFailure(first.failure) }]
   }
@@ -173,7 +184,8 @@ async function findSuspended(query: ProblemQuery, type: RegisteredType, records:
 async function findDeadLetters(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
   const { first, ...counted } = await countRows(query, type, records, 'deadLetters')
   if (first === undefined) return []
-  // No message has revision 0, so the list starts at the sender's first dead letter.
+  // A message id has the form `type/id#revision.position`. No message has revision 0, so the list after this id starts
+  // at the sender's first dead letter.
   const after = `${type.type}/${parseIdIndexKey(first).id}#0.0`
   const letter = await firstOf(readDeadLetters(query.db, type, { after }))
   if (letter === undefined) return []

@@ -8,13 +8,15 @@ import { OPEN_STATUSES } from '../storage/inspect/runs.js'
 const SCAN_CONCURRENCY = 16
 
 /**
- * Returns the ids of the `count` oldest and the `count` newest open runs, in turns from both ends. A run's age is that of
- * its status. Some of the runs may have ended meanwhile.
+ * Picks a sample of a workflow's unfinished runs: the `count` oldest and the `count` newest, by the time at which they
+ * got their current status. The ids alternate (oldest, newest, second oldest, …), so that any prefix covers both ends.
+ * Some of the runs may have ended meanwhile.
  */
 export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, count: number): Promise<string[]> {
   const records = await readShardRecords(db, workflow)
   const found = new Map<string, RunSummary>()
   const add = (run: RunSummary) => OPEN_STATUSES.includes(run.status) && found.set(run.id, run)
+  // Each shard has an index of its runs by status and time. Its newest entries are still in the shard's record.
   for (const record of records)
     for (const entry of record?.bufferedEntries ?? []) if (entry[0] === 'status') add(decodeIndexEntry(entry))
   const prefixes = shardsOf(workflow)
@@ -24,6 +26,7 @@ export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, c
       ),
     )
     .values()
+  // Read both ends of each index. The concurrent calls share one iterator, so each prefix is handled once.
   const scanRemaining = async () => {
     for (const prefix of prefixes) {
       for (const reverse of [false, true]) {

@@ -1,4 +1,9 @@
-/** Deletes all rows of an app (decision 0143). */
+/**
+ * Deletes all rows of an app (decision 0143).
+ *
+ * A deletion begins by rewriting the app's *incarnation* row. Hosts make their heartbeats and their claims of shards
+ * conditional on that row's version, so from then on they are *fenced*: those writes fail. The row is deleted last.
+ */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG, deployKeys } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -36,7 +41,7 @@ interface Span {
  */
 export async function deleteApp(db: Holdfast, app: string): Promise<boolean> {
   expectName('app', app)
-  // This is a part of `AppSpec`, whose folder lies above this one.
+  // Only a deployed app has a spec. Its type, `AppSpec`, is in a layer that this one may not import.
   const spec = await db.get<{ readonly deletion?: string }>(deployKeys.spec(app))
   if (spec !== undefined && spec.deletion !== 'done') {
     const advice = `delete it with its releases, secrets and logs by running \`holdfast app delete ${app} --yes\``
@@ -46,12 +51,13 @@ export async function deleteApp(db: Holdfast, app: string): Promise<boolean> {
   return deleteAppRows(db, app)
 }
 
-/** This only prevents a mistake. A host that it overlooks is fenced by the deletion. */
+/** Throws if a host has a recent heartbeat. Safety does not depend on this, because an overlooked host is fenced. */
 export async function expectNoHosts(
   db: Holdfast,
   app: string,
   isRelevant: (host: Pick<HostRow, 'planned'>) => boolean = () => true,
 ): Promise<void> {
+  // This batch changes nothing, and its check always passes. Its version tells the cluster's current time.
   const { version } = await db.batch([{ check: keys.hosts(app, ''), ifAbsent: true }])
   const aliveSinceMs = versionMs(version as Version) - HOST_EXPIRY_MS
   const { hosts } = await readAppRegistry(db, app)
@@ -72,12 +78,18 @@ export async function deleteAppRows(db: Holdfast, app: string): Promise<boolean>
   return hadRows
 }
 
-/** The keys whose key group is this one, or extends it with anything but a nested tuple. */
+/**
+ * Returns the span of the keys whose first element (their *key group*) is the tuple `group`, or begins with it. A group
+ * that continues with a nested tuple is outside the span.
+ */
 export function keyGroupsUnder(group: RowKey): Span {
   return { start: [group], end: [[...group, []]] }
 }
 
-/** The row whose change ends a deletion. Without it, a slow deletion could hit a new app of the same name. */
+/**
+ * A condition on every batch of a deletion, which fails once another deletion has taken over. Without it, a slow
+ * deletion could go on after the other has finished, and hit a new app of the same name.
+ */
 interface Guard {
   readonly check: RowKey
   readonly ifVersion: number

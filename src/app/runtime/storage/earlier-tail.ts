@@ -10,9 +10,12 @@ import { entityExists, readTail, rowsNewestFirst, trimmedError } from '../base/l
 const USE_BACKUP = 'bring it back with `holdfast backup restore-data --entities`'
 
 /**
- * Reads the log of an entity up to a revision at which it existed, by default the last one before its deletion.
+ * Reads what is needed to restore an entity to an earlier revision: the *tail* of its log at that revision, which is a
+ * snapshot and the commits after it. Without `revision`, the entity must be deleted, and the revision just before its
+ * last deletion is used.
  *
- * @throws HoldfastError `NOT_FOUND` or `COMPACTED` if the log no longer has that revision, or `INVALID_ARGUMENT`.
+ * @throws HoldfastError `NOT_FOUND` or `COMPACTED` if the log no longer has that revision, or `INVALID_ARGUMENT` if the
+ * entity did not exist at it.
  */
 export async function readEarlierTail(db: Holdfast, entity: EntityKey, revision: number | undefined): Promise<LogTail> {
   const name = entityName(entity)

@@ -1,4 +1,10 @@
-/** Reads the journals of workflow functions. Their rows never change, so this does not require owning the shard. */
+/**
+ * Reads the journals of workflow functions. Their rows never change, so any process may read them.
+ *
+ * A *journal* is a list of entries, several to a row. Most entries are *turns*, in which the function has received the
+ * outcome of one step. The others are *withdrawals*, which take earlier turns back, as when a run is restarted. An
+ * outcome is *spilled* if its turn lacks the value or the full error, because that is stored elsewhere.
+ */
 
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -23,8 +29,8 @@ interface EntrySpan {
 }
 
 /**
- * Reads the entries with indexes in [`from`, `to`), with their spilled values. Both must be lengths that the journal has
- * had.
+ * Reads the entries with indexes in [`from`, `to`), with their spilled values. Both bounds must be lengths that the
+ * journal has had after some commit, because only those fall between two rows.
  *
  * @throws HoldfastError `DATA_LOSS` if a row is missing.
  */
@@ -49,6 +55,7 @@ export async function readStoredEntries(
   return entries
 }
 
+/** Returns the entries with their spilled values and errors filled in. */
 export async function withSpilledValues(
   db: Holdfast,
   journal: JournalId,
@@ -56,6 +63,7 @@ export async function withSpilledValues(
 ): Promise<JournalEntry[]> {
   const result = [...entries]
   const remaining = entries.entries()
+  // The concurrent calls share one iterator, so each entry is handled once.
   const readRemaining = async () => {
     for (const [index, entry] of remaining) {
       if (isWithdrawal(entry) || !entry.outcome?.isSpilled) continue
@@ -83,11 +91,15 @@ export async function withValue(db: Holdfast, journal: JournalId, outcome: Store
 
 type Delivery = Pick<StoredTurn, 'outcome' | 'shown'>
 
-/** An outcome that is delivered again after a restart only refers to the withdrawn turn that has it. */
+/**
+ * Returns the turn that first delivered an outcome. If a restart delivers an outcome again, the new turn has only the
+ * index (`entry`) of the withdrawn turn, which after several restarts may point further back in its turn.
+ */
 async function readFirstDelivery(db: Holdfast, journal: JournalId, delivery: Delivery): Promise<Delivery> {
   const index = delivery.outcome?.entry
   if (index === undefined) return delivery
   const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, index + 1) }
+  // A row's key has the index of its first entry, so the last row at or before `index` holds the turn.
   for await (const { key, value } of db.scan<StoredTurn[]>({ ...span, reverse: true, limit: 1 })) {
     const turn = value[index - parseJournalKey(key).index]
     if (turn !== undefined) return readFirstDelivery(db, journal, turn)

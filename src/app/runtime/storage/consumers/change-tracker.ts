@@ -9,7 +9,7 @@ const ENTITIES_MAX = 100_000
 
 /** What has changed in one source shard. */
 export interface ShardChanges {
-  /** The position of a consumer that has all these changes. */
+  /** How far a consumer has got once it has all these changes: the store version, and the shard's count of changes. */
   end: ShardPosition
   /** The revision of the first new commit of each changed entity. */
   readonly firstRevisions: Map<string, number>
@@ -18,7 +18,7 @@ export interface ShardChanges {
 type Watch = (signal: AbortSignal) => AsyncIterable<{ changes: readonly Change<Uint8Array>[]; cursor: string }>
 
 /**
- * Records which entities change while a consumer catches up by scanning.
+ * Records which entities change while a consumer (a reader of all commits of one entity type) catches up by scanning.
  *
  * After the scan, the consumer watches from a cursor that it took before the scan. If the scan was slow, that cursor
  * has expired. Instead of scanning everything again, the consumer then reads only the entities recorded here, and
@@ -58,6 +58,7 @@ export class ChangeTracker {
     const { number } = shardOfRow(key)
     const shard: ShardChanges = this.shards.get(number) ?? { end: { after: 0, changes: 0 }, firstRevisions: new Map() }
     this.shards.set(number, shard)
+    // A key of one element is that of the shard's record, which is rewritten with every batch of commits.
     if (key.length === 1) shard.end = { after: version, changes: decode<ShardRecord>(value).changes ?? 0 }
     const commit = commitAt(key)
     if (commit === null) return

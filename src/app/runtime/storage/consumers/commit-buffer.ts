@@ -6,8 +6,11 @@ import { type SourceItem, sizeOf } from './items.js'
 const ITEMS_MAX = 10_000
 
 /**
- * Groups the items of a `SourceReader` into batches by count, size and linger time. It reads ahead until one full batch
- * is buffered.
+ * Groups the commits that a consumer reads into batches for its handler, by count, size and linger time (how long a
+ * commit may wait for more to arrive). It reads ahead until one full batch is buffered.
+ *
+ * Not every item has a commit. Some only advance the *offset*, the consumer's progress, which is stored with each
+ * batch.
  */
 export class CommitBuffer {
   readonly #ports: AppPorts
@@ -20,6 +23,7 @@ export class CommitBuffer {
   /** Monotonic times at which the newest batch got its first commit, and at which the last batch was taken. */
   #firstMs = 0
   #takenMs: number
+  /** The reader has no watch cursor, and is catching up by scanning. */
   #isScanning = false
   #hasCaughtUp = false
   #changesStatus = false
@@ -94,8 +98,11 @@ export class CommitBuffer {
 
   #add(item: SourceItem): void {
     this.#items.push(item)
+    // Such an item changes the lag that operators see, so it is stored after the linger time even without a commit.
     if (item.changesStatus) this.#changesStatus = true
     if (item.watchCursor !== undefined) {
+      // A null cursor begins a scan, and the next real one ends it. A batch is then due at once, to store that cursor
+      // before it expires.
       this.#hasCaughtUp ||= this.#isScanning && item.watchCursor !== null
       this.#isScanning = item.watchCursor === null
     }

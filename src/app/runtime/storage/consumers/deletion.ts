@@ -1,7 +1,9 @@
 /**
- * Deletes a consumer (decision 0088). One write replaces its registration with a marker, which ends its holds on the
- * source. Its rows are then purged, and the marker last. The name cannot be registered again before that, so whoever
- * finds the marker finishes the purge.
+ * Deletes a consumer, a reader of all commits of one entity type (decision 0088).
+ *
+ * First, one write replaces its registration with a *marker* row. From then on, the entity type no longer keeps old
+ * commits for it. Then its rows are deleted (*purged*), and the marker last. The name cannot be registered again while
+ * the marker exists, so whoever finds the marker finishes an interrupted purge.
  */
 import type { BatchOperation, Holdfast } from '../../../../client/types.js'
 import { deployKeys } from '../../../../common/base/app-keys.js'
@@ -17,7 +19,7 @@ import { shardsOf } from '../inspect/lists.js'
 const PAGE_ROWS = 500
 const ATTEMPTS_MAX = 10
 
-/** The parts of the rows in deploy/rows.ts that say what a sleeping app would run. That folder lies above this one. */
+/** The fields of deploy/rows.ts that say which code a deployed app runs. This layer may not import that file. */
 interface DeployRows {
   readonly spec: { readonly release: number | null; readonly isStopped: boolean }
   readonly plan: { readonly healthyRelease?: number | null }
@@ -61,7 +63,10 @@ export async function purgeDeletedConsumer(db: Holdfast, app: string, name: stri
   return true
 }
 
-/** This only prevents a mistake. A host that it overlooks is fenced by the purge, and then leaves the consumer idle. */
+/**
+ * Throws if a live host runs the consumer. Safety does not depend on this: the purge takes over the consumer's shards,
+ * so the writes of an overlooked host fail, and it then leaves the consumer idle.
+ */
 async function expectNotHosted(db: Holdfast, app: string, name: string, nowMs: number): Promise<void> {
   const { hosts } = await readAppRegistry(db, app)
   const running = [...hosts].filter(([, { entityTypes, silentSinceMs, writtenMs }]) => {
@@ -73,7 +78,10 @@ async function expectNotHosted(db: Holdfast, app: string, name: string, nowMs: n
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; remove it from the code and deploy, or stop those hosts`)
 }
 
-/** A sleeping app has no host. Its next one would create the consumer anew, and repeat all of its effects. */
+/**
+ * Throws if the deployed code still has the consumer. An idle app sleeps without any host, and its next host would
+ * create the consumer anew, and repeat all of its effects.
+ */
 async function expectNotDeployed(db: Holdfast, app: string, name: string): Promise<void> {
   if ((await db.getEntry(deployKeys.deployed(app))) === undefined) return
   const spec = await db.get<DeployRows['spec']>(deployKeys.spec(app))
@@ -89,10 +97,13 @@ async function expectNotDeployed(db: Holdfast, app: string, name: string): Promi
 }
 
 /**
- * Claims a partition's shard, and deletes its rows. Returns false if it was interrupted by another claim.
+ * Takes over the shard of one of the consumer's partitions by rewriting its *shard record*, on which every owner's
+ * writes are conditional. Then it deletes the shard's other rows. Returns false if someone else has written the record
+ * meanwhile, or if the marker has changed.
  *
- * The shard record stays. It keeps earlier owners fenced, and makes a new consumer of the same name continue the
- * revisions, so that receivers do not take its messages for duplicates.
+ * The record stays, so that the writes of earlier owners keep failing. Its `purgedRevision` also makes a new consumer
+ * of the same name continue the revisions. Message ids contain the revision, so receivers would otherwise take the new
+ * consumer's messages for duplicates.
  */
 async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation): Promise<boolean> {
   const recordKey = keys.shardRecord(shard)

@@ -1,7 +1,12 @@
+/**
+ * The items that a consumer's reader produces. A consumer handles the commits of one entity type, its *source*. Its
+ * *offset* records how far it has got: a position in each shard of the source, and the cursor of its watch of the
+ * store.
+ */
 import type { CommitId, ShardPosition } from '../../../model/consumer/partition.js'
 import type { StoredCommit } from '../../../model/entity/commit.js'
 
-/** A commit of the source, or the stand-in for all commits that an entity had when the consumer started. */
+/** A commit of the source. With `initial`, it is made up, and delivers the state that an entity had at the start. */
 export interface DeliveredCommit extends StoredCommit {
   readonly initial?: true
 }
@@ -20,10 +25,11 @@ export interface EncodedCommit extends CommitId {
 export interface SourceItem {
   readonly commit?: EncodedCommit
   readonly position?: readonly [shard: number, ShardPosition]
+  /** The new cursor. Null clears it, when the reader begins to catch up by scanning. */
   readonly watchCursor?: string | null
   /** The number of commits before `position` that were deleted before they could be read. */
   readonly missed?: number
-  /** Marks an item that has no commit, but must be stored soon because it changes the consumer's lag. */
+  /** Marks an item without a commit whose offset must be stored soon anyway, because it changes the reported lag. */
   readonly changesStatus?: true
 }
 

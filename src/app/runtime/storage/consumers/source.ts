@@ -1,3 +1,16 @@
+/**
+ * Reads the commits that a consumer has to handle, and stores the offsets at which a new consumer starts.
+ *
+ * A *consumer* handles the commits of one entity type, its *source*. Each of its *partitions* reads some of the
+ * source's shards. Its *offset* consists of a watch cursor and a *position* in each shard, which has these fields:
+ * - `after`: all commits up to this store version (a timestamp) are consumed.
+ * - `partial`: of the commits with versions in `(after, partial.upTo]`, those up to the entity `partial.id` and its
+ *   `partial.revision` are consumed too, in the order of `compareCommits`.
+ * - `changes`: the number of consumed *changes*, which are the commits that have events or set the state.
+ *
+ * Every batch of commits also rewrites the *shard record*, which counts the shard's changes. So the record's version
+ * and count are the position of a consumer that has everything.
+ */
 import type { Change, Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
@@ -36,7 +49,7 @@ interface Span {
   readonly end: RowKey
 }
 
-/** Where a scan or a store batch ends. See `ShardPosition.partial`. */
+/** Where a scan or a store batch ends: at the version `upTo`, where the count of changes is `changesUpTo`, if known. */
 type Bound = Omit<NonNullable<ShardPosition['partial']>, keyof CommitId>
 
 /**
@@ -71,7 +84,8 @@ export class SourceReader {
     const { db } = this.#ports
     const { source, withState } = this.#consumer
     const { app } = this.#shards[0]!
-    // The positions of this reader keep `initialAfterId`, but no later position is copied from them.
+    // A consumer with `from: 'state'` first gets the state of each existing entity. This leaves a stale
+    // `initialAfterId` in `#positions`, which is harmless because all later positions are built without that field.
     for (const shard of this.#shards) yield* readInitialStates(db, shard, this.#positionOf(shard.number))
     const commits = this.#readCommits(signal)
     if (!withState) return yield* commits
@@ -107,6 +121,7 @@ export class SourceReader {
     return this.#ports.db.watch<Uint8Array>({ ...spanOf(this.#shards), from, signal, raw: true })
   }
 
+  /** Whether everything that a tracker has recorded is consumed, so that the tracker is no longer needed. */
   #hasPassed({ shards }: ChangeTracker): boolean {
     return [...shards].every(([shard, { end }]) => this.#positionOf(shard).after >= end.after)
   }
@@ -122,6 +137,7 @@ export class SourceReader {
   ): AsyncGenerator<SourceItem[], ChangeTracker | null> {
     const tracker = new ChangeTracker(from, (stop) => this.#watch(from, stop), signal)
     try {
+      // Start with the shard that is furthest behind, whose unread commits are likely to expire first.
       const oldestFirst = this.#shards.toSorted(
         (a, b) => this.#positionOf(a.number).after - this.#positionOf(b.number).after,
       )
@@ -135,6 +151,7 @@ export class SourceReader {
     return tracker.cursor === from ? null : tracker
   }
 
+  /** Converts the rows of a watch to items, ordered by version. It skips those that a scan has already delivered. */
   *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<SourceItem> {
     const rows = changes.flatMap((change) => {
       const key = change.key as RowKey
@@ -147,13 +164,20 @@ export class SourceReader {
       if (isConsumed(this.#positionOf(shard), name, version)) continue
       if (name.id === '')
         yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
+      // Several commits share the version of their batch, and the consumer may stop between them. So the position says
+      // that everything before this version is consumed, and this version only up to this commit.
       else yield this.#commitItem(shard, { ...name, bytes: value }, version - 1, { upTo: version })
     }
   }
 
+  /**
+   * Scans one shard up to its current position, or up to the end of `changed`. It first finishes an interrupted scan.
+   */
   async *#catchUp(shard: ShardKey, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
     const end = changed?.end ?? (await currentPosition(this.#ports.db, shard))
     const { partial } = this.#positionOf(shard.number)
+    // `changed.end` is as of the tracker's cursor, and the previous scan may have gone further. Here and below, the
+    // consumer is then already past `end`, and the watch delivers the rest.
     if (partial !== undefined && partial.upTo > end.after) return
     if (partial !== undefined) yield* this.#scan(shard, partial, changed)
     const { after, changes } = this.#positionOf(shard.number)
@@ -196,6 +220,10 @@ export class SourceReader {
     }
   }
 
+  /**
+   * Advances the position past a commit. The item carries the commit only if the handler is to get it. A change without
+   * events goes only to a consumer `withState`. For others it just lowers the lag, which `changesStatus` announces.
+   */
   #commitItem(shard: number, commit: EncodedCommit, after: number, bound: Bound): SourceItem {
     const decoded = decode<StoredCommit>(commit.bytes)
     const changes = this.#positionOf(shard).changes + (isChange(decoded) ? 1 : 0)
@@ -223,6 +251,8 @@ function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: Shar
       .sort(([a], [b]) => compareIds(b, a))
       .map(([id, first]) => ({ start: keys.entity({ shard, id }), end: keys.commit({ shard, id }, first - 1) }))
   }
+  // The spans are scanned in reverse, so a resumed scan ends before the last consumed commit. Otherwise it ends at
+  // `[]`, which sorts after all entity ids and before the shard's indexes.
   const end = partial ? keys.commit({ shard, id: partial.id }, partial.revision) : [...keys.shardRecord(shard), []]
   return [{ start: keys.entity({ shard, id: '' }), end }]
 }
@@ -247,9 +277,11 @@ export async function readOrigin(db: Holdfast, key: RowKey): Promise<Origin> {
 }
 
 /**
- * Stores the starting offsets of a consumer that is about to be registered. This happens before `createApp` resolves,
- * because the partitions may start much later. It replaces the offsets of an interrupted registration, for which the
- * source has kept no commits.
+ * Stores the starting offsets (*origins*) of a consumer that is about to be registered. This happens before `createApp`
+ * resolves, because the partitions may start much later.
+ *
+ * It overwrites any origins that an interrupted registration has left. The source keeps commits only for registered
+ * consumers, so the commits after those older origins may be gone.
  */
 export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
   const isUnregistered = { check: keys.entityTypes(app, definition.type), ifAbsent: true } as const
@@ -279,6 +311,8 @@ async function currentOrigin(db: Holdfast, definition: ConsumerDefinition, parti
   const watchCursor = await newWatchCursor(db, shards)
   const startOf = async (shard: ShardKey): Promise<[number, ShardPosition]> => {
     const position = await currentPosition(db, shard)
+    // Every id sorts after the empty one, so this asks for the initial states of all entities. An unused shard has
+    // none.
     return [shard.number, from === 'state' && position.after > 0 ? { ...position, initialAfterId: '' } : position]
   }
   return { from, watchCursor, positions: Object.fromEntries(await Promise.all(shards.map(startOf))) }

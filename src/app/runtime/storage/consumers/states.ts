@@ -1,9 +1,12 @@
 /**
- * Reads the states of source entities for a consumer (decision 0140). They come from the snapshots and deltas in the
- * logs, so this needs neither the entities' owners nor user code.
+ * Reads the states of entities for a consumer that wants them with its commits (decision 0140). They are computed from
+ * the snapshots in the entities' logs and the *deltas* (recorded state changes) of later commits, so this needs neither
+ * a host nor user code.
  *
- * A trimmed log starts with a snapshot whose commit all consumers have passed. The state at a consumer's position, and
- * at every later commit, can therefore be read for as long as the consumer's retention hold lasts.
+ * A consumer's *position* in a shard is the store version up to which it has handled the commits. Cleanup shortens a
+ * log only up to a snapshot that all consumers have passed, unless one is behind by more than its `retentionHold`. So
+ * the state at the position, and at every later commit, can normally be read. If not, the commit is reported as
+ * *missed*.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -29,12 +32,13 @@ const STATES_PER_READ = 16
 
 /** The revision that an entity had at some version of the store. */
 interface LogPosition extends CommitId {
+  /** Whether the log has commits that were written after that version. */
   readonly hasLaterRows: boolean
 }
 
 /**
  * Yields the state of each entity of a shard as of the consumer's starting position, and then the position from which
- * the commits follow. Yields nothing if the consumer needs no initial states from this shard.
+ * the commits follow. `initialAfterId` is the last id that is already done. Without it, no initial states are needed.
  */
 export async function* readInitialStates(
   db: Holdfast,
@@ -44,7 +48,8 @@ export async function* readInitialStates(
   if (initialAfterId === undefined) return
   const read = async ({ id, revision, hasLaterRows }: LogPosition): Promise<SourceItem> => {
     const entity = { shard, id }
-    // Erasing a commit overwrites its row, which then only seems to be later than the position.
+    // Erasing an entity's history overwrites a commit's row, which gives the row a new version. `erased.version` is the
+    // original one. If that is within the position, the commit belongs to the initial state after all.
     const next = hasLaterRows ? await db.get<StoredCommit>(keys.commit(entity, revision + 1)) : undefined
     const includesNext = next?.erased !== undefined && next.erased.version <= start.after
     const item = await readInitialState(db, entity, includesNext ? revision + 1 : revision)
@@ -112,6 +117,8 @@ async function* revisionsAt(
   const endOfLog = (id: string) => keys.commit({ shard, id }, 0)
   const end = [...keys.shardRecord(shard), []]
   let start = endOfLog(afterId)
+  // The entity being scanned. Its commits come newest first, so its revision is final at the first commit that is old
+  // enough. The next page can then skip the rest of its log.
   let current = null as (LogPosition & { readonly isFinal: boolean }) | null
   for (let rows = PAGE_ROWS; rows === PAGE_ROWS; ) {
     const page: LogPosition[] = []
@@ -141,6 +148,7 @@ async function readInitialState(db: Holdfast, entity: EntityKey, revision: numbe
   // Between two pages of the first read, the log may have been replaced by a snapshot of this very revision.
   const tail = (await readRetainedTail(db, entity, revision)) ?? (await readRetainedTail(db, entity, revision))
   if (tail === null) {
+    // The state is no longer kept. That is a loss only if the entity existed then, and still does.
     const createdRevision = (await readTail(db, entity)).tail?.snapshot.createdRevision ?? null
     return createdRevision !== null && createdRevision <= revision ? { missed: 1 } : {}
   }
@@ -167,6 +175,7 @@ function statesIn(
   const cost = { addedBytes: 0, operations: 0 }
   let { state } = snapshot
   let revision = last - commits.length
+  // The empty list comes first, for the revision of the snapshot itself.
   for (const deltas of [[], ...commits.map((commit) => commit.deltas ?? [])]) {
     for (const delta of deltas) state = applyDelta(state, decode(delta), cost)
     if (revisions.includes(revision))

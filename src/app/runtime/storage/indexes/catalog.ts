@@ -1,4 +1,7 @@
-/** Changes the stored catalog of a type's indexes, and purges the rows of dropped ones. */
+/**
+ * Changes an entity type's *catalog*, the stored list of its indexes, and deletes the rows of the indexes that have
+ * been dropped from it.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { EMPTY_CATALOG, expectIndexFormat, type IndexCatalog } from '../../../model/entity/indexes/catalog.js'
@@ -30,15 +33,18 @@ export async function updateCatalog(
 }
 
 /**
- * Deletes the rows of the dropped indexes, unless some shard may still write them. The deletes need no fence, because
- * nobody uses those ids again. It can be interrupted, and several hosts may run it at once.
+ * Deletes the rows of the dropped indexes. It does nothing until every shard has adopted the catalog, because a shard
+ * that has not may still write them. The deletes need no condition, because index ids are never reused. It can be
+ * interrupted, and several hosts may run it at once.
  */
 export async function purgeDropped(db: Holdfast, stored: StoredEntityType, catalog: IndexCatalog): Promise<void> {
   const records = await readShardRecords(db, stored)
   if (!records.every((record) => hasCaughtUp(record?.indexes, catalog))) return
   const type = { app: stored.app, type: stored.type }
   for (const id of catalog.dropped) {
+    // An index's keys begin with its rows that mark shards as ready, and its entries follow. So this span has both.
     await db.deleteRange({ start: indexKeys.readiness(type, id), end: indexKeys.readiness(type, id + 1) })
+    // Each shard also records which entries its entities have in the index.
     for (const shard of shardsOf(stored)) await db.deleteRange({ prefix: keys.index(shard, 'entries', id) })
   }
   await updateCatalog(db, stored, (latest) => {

@@ -1,6 +1,7 @@
 /**
- * The cursors of an index. A rebuild gives an index a new id, and so new keys. A cursor therefore holds a key in which a
- * hash of its name and order stands for the id, so that scans and bookmarks continue in the rebuilt index.
+ * The paging cursors of an index of entities. A cursor holds the key of the last entry that was read, and that key
+ * contains the index's id. Rebuilding an index gives it a new id, which would invalidate all cursors. So in a cursor,
+ * the id is replaced by a hash of the index's name and sort fields (`on`), which a rebuild does not change.
  */
 import { encodeScanCursor, spanAfterCursor } from '../../../../client/scans/cursor.js'
 import type { Key } from '../../../../common/base/ids.js'
@@ -14,6 +15,7 @@ export class IndexCursors {
   readonly #cursorPrefix: string
 
   constructor(type: Pick<ShardKey, 'app' | 'type'>, { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>) {
+    // Keys are encoded as strings. Without its last byte, the start of the index's span is a prefix of all its entries.
     const prefixOf = (indexId: number) => entrySpan(type, indexId, []).start.slice(0, -1)
     this.#storedPrefix = prefixOf(id)
     this.#cursorPrefix = prefixOf(hash(JSON.stringify([name, on])))

@@ -1,6 +1,9 @@
 /**
- * Reads an index at one version (decision 0135). The rows that say which shards are complete are read at the same
- * version as the entries, and are written atomically with them. So a page never comes from a partly filled index.
+ * Reads an index of entities at one store version (decision 0135).
+ *
+ * Each shard of the entity type writes its own entities' entries, and a *readiness* row once they are complete. A read
+ * counts the readiness rows at the same version at which it reads the entries. So a page never comes from a partly
+ * filled index.
  */
 import { decodeKey } from '../../../../client/data/keys.js'
 import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
@@ -65,8 +68,11 @@ export async function resolveIndex(directory: Directory, type: string, selector:
 }
 
 /**
- * Returns a version at which the type's indexes show every command that has been acknowledged. A commit gets its version
- * from its shard's range, and the index's range may not know it yet. So this asks the ranges of the shards.
+ * Returns a version at which the type's indexes show every command that has been acknowledged.
+ *
+ * The store is divided into *ranges*, and an index may be in another range than the entities. A commit gets its version
+ * from the range of its entity, and the index's range may not have seen that version yet. So this asks the ranges that
+ * hold the type's shards.
  */
 export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredEntityType): Promise<Version> {
   const last = keys.shardRecord({ app, type, number: shards - 1 })
@@ -139,7 +145,10 @@ async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Pr
   throw new IndexNotReadyError(`the index ${index.name} of ${type} is not ready: it was just dropped or rebuilt; retry`)
 }
 
-/** A name alone stands for the index of the current release, or else for the newest one. */
+/**
+ * Releases may declare different indexes under one name, which their signatures tell apart. Without a signature, this
+ * picks the index of the current release, or else the newest one.
+ */
 function selectIndex(catalog: IndexCatalog, { name, signature }: IndexSelector): RegisteredIndex | undefined {
   const named = catalog.indexes.filter((index) => index.name === name)
   if (signature !== null) return named.find((index) => signatureOf(index) === signature)

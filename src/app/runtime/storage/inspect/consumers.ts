@@ -1,3 +1,12 @@
+/**
+ * Reads the progress of a consumer directly from the store, so no host is needed.
+ *
+ * A *consumer* handles the commits of all entities of one type, its *source*. It is divided into *partitions*, each a
+ * built-in entity that reads some of the source's shards. A partition's *offset* has a *position* in each of those
+ * shards. Both the shard and the position count commits in `changes`, so the *lag* is the difference.
+ *
+ * A *dead letter* is a commit on which the handler keeps failing. A *missed* commit was deleted before it was read.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
@@ -16,11 +25,12 @@ import { readTail } from '../../base/log.js'
 import { readOrigin, START_POSITION } from '../consumers/source.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
+/** A consumer needs attention once a commit has waited this long. */
 const LAGGING_MS = 30_000
-/** After a pause in the source, this many new commits can be on their way to a consumer that keeps up. */
+/** Up to this many unconsumed commits in a shard may just be on their way to a consumer that keeps up. */
 const IN_FLIGHT_COMMITS = 10
 
-/** Reads a consumer's lag and dead letters directly from the store, so no host is needed. */
+/** Reads a consumer's lag and dead letters. */
 export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
   return (await readConsumerProgress(db, consumer)).status
 }
@@ -37,6 +47,8 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
   const positions: Record<number, ShardPosition> = Object.assign({}, ...states.map((state) => state.positions))
   const unconsumed = records.map((record, shard) => {
     const { changes, initialAfterId } = positions[shard] ?? START_POSITION
+    // `initialAfterId` is set while a new consumer still reads the entities' initial states. That counts as one commit,
+    // so that the lag is not 0 before it has finished.
     return (record?.changes ?? 0) - changes + (initialAfterId === undefined ? 0 : 1)
   })
   const lag = sum(unconsumed)
@@ -50,7 +62,9 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
     missed,
     retentionHoldMs,
   }
-  // The oldest unconsumed commit of a shard was made between the consumer's position and the shard's last commit.
+  // Estimate when each shard's oldest unconsumed commit was made. It lies between the time of the consumer's position
+  // and that of the shard's last commit. With a large backlog, take the former. With a small one, take the latter:
+  // after an idle hour, the position is an hour old, although the one new commit has only just been made.
   const behindSinceMs = unconsumed.map((commits, shard) => {
     if (commits <= 0) return Number.POSITIVE_INFINITY
     return commits > IN_FLIGHT_COMMITS
@@ -69,6 +83,9 @@ export async function readPartitionState(db: Holdfast, shard: ShardKey, source: 
   return { ...state, offset: state.offset ?? (await readOrigin(db, keys.origin(shard, source, partitions))) }
 }
 
+/**
+ * Reads a partition's progress. For each source entity with dead letters, it reports the oldest, which blocks the rest.
+ */
 async function readPartition(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
   const { offset, deadLetters, missed } = await readPartitionState(db, shard, source, partitions)
   const failures = []

@@ -5,7 +5,13 @@ import { deadLetterKey, parseMessageId } from '../../../model/entity/message.js'
 import { type DeadLetterMessage, keys, parseIdIndexKey, shardNumber } from '../../../model/entity/rows.js'
 import { type StoredEntityType, shardsOf } from './lists.js'
 
-/** Yields the dead-lettered messages that the entities of a type have sent, shard by shard. */
+/**
+ * Yields the *dead letters* that the entities of a type have sent: messages that failed or were rejected, and are kept
+ * for an operator. It reads the store directly, one shard (hash partition of the senders) after the other.
+ *
+ * `after` is the id of the dead letter after which to resume. Such an id contains the type and id of its sender, and so
+ * tells in which shard to start.
+ */
 export async function* readDeadLetters(
   db: Holdfast,
   stored: StoredEntityType,
@@ -17,6 +23,7 @@ export async function* readDeadLetters(
   const first = last === undefined ? 0 : shardNumber(last.id, stored.shards)
   for (const shard of shardsOf(stored).slice(first)) {
     const prefix = keys.index(shard, 'deadLetters')
+    // Appending null gives the smallest key after `last`. Numbers sort after strings, so 0 is beyond all sender ids.
     const start = last && shard.number === first ? [...deadLetterKey({ shard, id: last.id }, last), null] : prefix
     for await (const { key, value } of db.scan<DeadLetterMessage>({ start, end: [...prefix, 0] })) {
       const { message, ...cause } = value

@@ -1,3 +1,4 @@
+/** Counts the work that an app's hosts would take up, so that an operator can see it before resuming a paused app. */
 import type { Holdfast } from '../../../../client/types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
 import { keys, parseTimerKey } from '../../../model/entity/rows.js'
@@ -27,15 +28,16 @@ export interface DueWork {
 
 type Counts = Partial<Record<DueWork['kind'], number>>
 
-/** Counts an app's pending work from its rows, so that no host is needed. */
+/** Counts an app's pending work from its rows, so no host is needed. Timers and schedules are due up to `nowMs`. */
 export async function readDueWork(db: Holdfast, app: string, nowMs: number): Promise<DueWork[]> {
   const work: DueWork[] = []
   for (const type of await readEntityTypes(db, [app])) {
-    // Their work shows as that of schedules and runs.
+    // These built-in types work only on behalf of schedules and runs, which are counted themselves.
     if (type.category === 'scheduler' || type.category === 'limiter') continue
     if (type.category === 'workflow') work.push(...workOf(type.type, { 'open runs': await countOpenRuns(db, type) }))
     if (type.category === 'consumer') {
       const { lag, missed, deadLetters } = await readConsumer(db, type)
+      // `lag` includes the missed commits, which were deleted before the consumer read them, and so are no work.
       work.push(...workOf(type.type, { 'unread commits': lag - missed, 'dead letters': deadLetters.length }))
     }
     work.push(...(await readTimersAndMessages(db, type, nowMs)))
@@ -50,7 +52,13 @@ async function countOpenRuns(db: Holdfast, type: StoredEntityType): Promise<numb
   return records.reduce((sum, record) => sum + (record?.counts?.running ?? 0) + (record?.counts?.stuck ?? 0), 0)
 }
 
-/** The timer index has only a lower bound for each entity, so the entities with the earliest bounds are read. */
+/**
+ * Counts the timers, undelivered messages and present callers (users who are connected) of a type's entities.
+ *
+ * Each shard has a *timer index* with one entry for every entity that has any of these. The entry only says from when
+ * something may be due, so the entity itself has to be read. To bound the cost, only the entities with the earliest
+ * entries are read.
+ */
 async function readTimersAndMessages(db: Holdfast, type: StoredEntityType, nowMs: number): Promise<DueWork[]> {
   const counts = { 'due timers': 0, 'later timers': 0, messages: 0, 'present callers': 0 }
   const limit = Math.ceil(COUNTED_ROWS_MAX / type.shards)

@@ -1,4 +1,11 @@
-/** Reads what the owners of shards have stored about entities that cannot make progress. See `FailureIndex`. */
+/**
+ * Reads why entities cannot make progress, directly from the store.
+ *
+ * The host of an entity stores a *failure* while the entity's code keeps throwing in a timer, a tick (the periodic
+ * update of a real-time entity) or a presence handler (a user connects or disconnects), while its messages cannot be
+ * delivered (`outbox`), or while it cannot be loaded. Each such entity has one row with its failures, and each shard's
+ * record counts them by kind.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import {
   type EntityFailure,
@@ -27,6 +34,7 @@ export async function* listFailures(
   for (const shard of shardsOf(type).slice(first)) {
     if (!records[shard.number]?.failures?.[kind]) continue
     const prefix = keys.index(shard, 'failures')
+    // Appending null gives the smallest key after that of `after`. Numbers sort after strings, so 0 is beyond all ids.
     const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key, value } of db.scan<EntityFailure[]>({ start, end: [...prefix, 0] })) {
       const failure = value.find((each) => each.kind === kind)
@@ -35,6 +43,7 @@ export async function* listFailures(
   }
 }
 
+/** Describes a failure for an operator. `subject` is the timer's name, the user, or the receiver of the messages. */
 export function describeEntityFailure({ kind, subject, error }: EntityFailure): string {
   if (kind === 'timer') return `the ${timerLabel(subject)} keeps failing: ${error}`
   if (kind === 'tick') return `the tick keeps failing: ${error}`

@@ -1,4 +1,14 @@
-/** Reads the journal and the steps of a workflow function directly from the store. */
+/**
+ * Reads the journal and the steps of a workflow function directly from the store.
+ *
+ * In a *turn*, the function receives the outcome of one step, which is then *delivered*, and runs until it has to wait.
+ * The *journal* lists the turns of the current *round* (the part of the run since the last `continueAsNew`). A
+ * delivered step normally leaves the run's state, and its turn keeps a description of it in `shown`. A later journal
+ * entry can *withdraw* turns, for example when an operator restarts the run from an earlier step.
+ *
+ * A result that is too large for its turn is *spilled* to a row of its own. A still larger one is stored in a bucket,
+ * and the journal has only a reference to this *large value*.
+ */
 
 import type { Holdfast } from '../../../../client/types.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
@@ -23,10 +33,12 @@ import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 
-/** A graph shows this many delivered steps, or fewer if their values are large. */
+/**
+ * A `RunGraph`, the view of a run's steps, has the last this many delivered steps, or fewer if their values are large.
+ */
 const SHOWN_MAX = { steps: 1_000, bytes: 2 * 1024 * 1024 }
 
-/** The journal holds large values themselves, because a replay needs them. */
+/** Returns a run's journal with the content of all large values, so that it can be replayed without the store. */
 export async function journalOfRun(db: Holdfast, key: EntityKey, run: RunState): Promise<Journal> {
   const { journal, load } = await openJournal(db, key, run)
   const turns: JournalTurn[] = []
@@ -53,7 +65,11 @@ export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
   return { journal, load }
 }
 
-/** @throws RejectedError if the run is that of a graph, or has no such step. */
+/**
+ * Works out which turns and steps a restart from `step` would discard, without changing anything.
+ *
+ * @throws RejectedError if the run is not that of a function, or has no such step.
+ */
 export async function readRestartPlan(
   db: Holdfast,
   key: EntityKey,
@@ -65,7 +81,7 @@ export async function readRestartPlan(
   return planRestart(functionRun, await readStoredEntries(db, journalIdOf(key, run), { from: 0, to: entries }), step)
 }
 
-/** Adds the steps that have left a run's state to the graph of that state. */
+/** Completes `graph`, which was built from the run's state alone, with the delivered steps from the journal. */
 export async function withDeliveredSteps(
   db: Holdfast,
   key: EntityKey,
@@ -76,12 +92,16 @@ export async function withDeliveredSteps(
   for (const { outcome, shown } of await readLastTurns(db, key, run)) {
     if (outcome === undefined) continue
     const held = run.nodes[outcome.node]
+    // The turn describes the step if the state no longer has it, or only points to the turn with `outcomeEntry`.
+    // Otherwise the state describes it, and the turn adds its value, provided that the outcome still counts as
+    // delivered.
     const isInJournal = held === undefined || held.outcomeEntry !== undefined
     if (!isInJournal && held.delivery !== 'delivered') continue
     const node = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
     steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
   }
   const nodes = [...steps].sort(([a], [b]) => a - b).map(([, node]) => node)
+  // Old steps may have been left out, so drop the edges that come from them.
   const names = new Set(nodes.map(({ name }) => name))
   return {
     ...graph,
@@ -89,6 +109,7 @@ export async function withDeliveredSteps(
   }
 }
 
+/** Returns the step that a turn describes. A tuple is the short form of an inline step that succeeded at once. */
 export function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
   if ('name' in shown) return shown
   const [startedAt, updatedAt, askedAfter] = shown
@@ -96,7 +117,10 @@ export function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNo
   return { name, type: 'step', status: 'completed', updatedAt, inputs, execution: 0, failures: 0, startedAt }
 }
 
-/** Returns the last turns, oldest first. Of those that are withdrawn, it returns the ones whose outcomes still hold. */
+/**
+ * Returns the last turns up to `SHOWN_MAX`, oldest first. A withdrawn turn is left out, unless a restart has kept its
+ * outcome. It reads backward, and so meets each withdrawal before the turns that it withdraws.
+ */
 async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promise<StoredTurn[]> {
   const journal = journalIdOf(key, run)
   const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, run.function!.entries) }
@@ -117,6 +141,7 @@ async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promi
     }
     if (turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) break
   }
+  // The journal should have entries, but the scan has found none.
   if (index > 0 && index === run.function!.entries) throw missingRow(journal, `entry ${index - 1}`)
   return (await withSpilledValues(db, journal, turns.reverse())) as StoredTurn[]
 }
@@ -125,6 +150,7 @@ export function journalIdOf(key: EntityKey, run: RunState): JournalId {
   return { run: key, startedAt: run.startedAt, round: run.function!.round }
 }
 
+/** Removes the fields that only the runtime uses. */
 function publicTurnOf({ shown: _shown, hasOutput: _hasOutput, outcome, ...turn }: StoredTurn): JournalTurn {
   if (outcome === undefined) return turn
   const { node: _node, ...delivered } = outcome

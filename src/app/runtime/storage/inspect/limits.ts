@@ -1,4 +1,11 @@
-/** Reads the limits that are in use directly from the store, so no host is needed. */
+/**
+ * Reads the state of concurrency and rate limits directly from the store, so no host is needed.
+ *
+ * Each key of a limit (for example one tenant) is enforced by a built-in entity, its *limiter*. A workflow run asks it
+ * for a *permit*, and is a *waiter* until it gets one, and then a *holder*. The front of the queue of waiters is in the
+ * limiter's state. The rest, the *overflow*, has one row per waiter. A waiter's *position* is a tuple that starts with
+ * its priority, and by which the queue is sorted.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
@@ -16,7 +23,7 @@ import type { LimiterState } from '../../../model/limit/state.js'
 import { readEntity } from '../../base/log.js'
 import { entityIds } from './lists.js'
 
-/** A definition that can load any stored limiter. */
+/** A definition that can load any stored limiter. It declares no limits, since the state has their settings. */
 export const genericLimiter = limiterDefinition(new Map(), appLimits)
 
 /** A run that holds a permit or waits for one. `since` is a cluster time. */
@@ -47,6 +54,7 @@ export async function* readLimits(db: Holdfast, app: string, name?: string): Asy
   }
 }
 
+/** Loads a limiter from its log. `state` of the result is a `LimiterState`. */
 export async function readLimiter(db: Holdfast, key: EntityKey): Promise<EntityMachine> {
   return new EntityMachine(genericLimiter, key, (await readEntity(db, key)).tail, appLimits)
 }
@@ -58,6 +66,7 @@ async function statusOf(
 ): Promise<LimitStatus> {
   const first = queue.front.slice(0, WAITERS_LISTED)
   let waiting = queue.front.length
+  // `overflowFrom` is a lower bound of the positions in the overflow, or null if that is empty.
   for await (const waiter of queue.overflowFrom === null ? [] : overflowOf(db, key, { from: queue.overflowFrom })) {
     waiting++
     if (first.length < WAITERS_LISTED) first.push(waiter)

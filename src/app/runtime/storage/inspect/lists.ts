@@ -1,3 +1,9 @@
+/**
+ * Lists apps, their hosts and entity types, and the ids of entities, directly from the store, so no host is needed.
+ *
+ * The entities of a type are hashed into *shards*. Each shard has a *shard record* with its owner and its counters, and
+ * built-in indexes, such as `all` and `suspended`, whose keys are `[shard, [indexName], …]`.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import { parseAppKey } from '../../../../common/base/app-keys.js'
 import { hostLabel } from '../../../model/entity/host-name.js'
@@ -21,6 +27,7 @@ import { readRegistry } from '../../routing/registry.js'
 /** Counting the rows of an index stops here, which bounds its cost. */
 export const COUNTED_ROWS_MAX = 1_000
 
+/** What is needed to find the rows of an entity type, workflow or consumer. `shards` is their number. */
 export interface StoredEntityType {
   readonly app: string
   readonly type: string
@@ -61,6 +68,7 @@ export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
   return Array.from({ length: shards }, (_, number) => ({ app, type, number }))
 }
 
+/** Returns the records by shard number. A shard that no host has ever owned has none. */
 export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
   return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
 }
@@ -79,8 +87,8 @@ export async function readIndexKeys(
 }
 
 /**
- * Lists what a host serves, as a user has defined it. Only entity types have a version of the user's; that of a built-in
- * type belongs to its stored format.
+ * Returns labels such as `cart@2` for the types that a host serves. Only a user's entity types show a version. The
+ * version of a workflow or another built-in type is that of Holdfast's storage format, and would only confuse.
  */
 function hostedTypeLabels(
   { entityTypes }: Pick<HostRow, 'entityTypes'>,
@@ -94,6 +102,7 @@ function hostedTypeLabels(
   })
 }
 
+/** Returns the name under which users see a type. The two built-in types get plain words. */
 export function typeLabel(type: string): string {
   if (type === LIMITER.type) return 'limits'
   return type === SCHEDULER.type ? 'schedules' : type
@@ -118,6 +127,7 @@ export async function* entityIds(
   const first = after === undefined ? 0 : shardNumber(after, type.shards)
   for (const shard of shardsOf(type).slice(first)) {
     const prefix = keys.index(shard, index)
+    // Appending null gives the smallest key after that of `after`. Numbers sort after strings, so 0 is beyond all ids.
     const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true })) yield parseIdIndexKey(key).id
   }

@@ -1,4 +1,7 @@
-/** Reads undelivered messages directly from the store, so no host is needed. */
+/**
+ * Reads the *outboxes* of entities directly from the store, so no host is needed. An outbox holds the messages that an
+ * entity has sent to other entities, until they are delivered.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import type { WaitingMessage } from '../../../model/app-types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
@@ -29,14 +32,20 @@ export async function* listWaitingMessages(
     yield* await readWaitingMessages(db, { shard: { app, type, number: shardNumber(each, shards) }, id: each })
 }
 
-/** An entity with a waiting message has an entry in the timer index that is no later than the message. */
+/**
+ * Yields the ids of all entities that have waiting messages, and of some that only have timers.
+ *
+ * No index lists the outboxes, so this uses each shard's *timer index*, which has the time from which an entity may
+ * have work due. A message is due as soon as it is sent, and none was sent after the shard's last commit. So every
+ * sender has an entry at or before `lastCommitAt`.
+ */
 async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGenerator<string> {
   const records = await readShardRecords(db, stored)
   for (const shard of shardsOf(stored)) {
     const lastCommitAt = records[shard.number]?.lastCommitAt
     if (lastCommitAt === undefined) continue
     const end = keys.index(shard, 'timers', lastCommitAt + 1)
-    // An entry can move to a later page meanwhile.
+    // An entity's entry can move to a later time while we read, and would then appear on a second page.
     const seen = new Set<string>()
     for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null; ) {
       const page: RowKey[] = []
@@ -45,6 +54,7 @@ async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGe
         if (!seen.has(id)) yield id
         seen.add(id)
       }
+      // Appending null gives the smallest key after the last one.
       start = page.length < PAGE_ROWS ? null : [...page.at(-1)!, null]
     }
   }

@@ -1,3 +1,12 @@
+/**
+ * Reads the indexes by which workflow runs are searched. Each shard of a workflow has two, whose entries are keys:
+ *
+ * - The status index has `[status, updatedAt, id]` for each run.
+ * - The label index has `[label, status, updatedAt, id, ...otherLabels]` for each label of each run. A *label* is a
+ *   `name=value` string that the user has attached to the run.
+ *
+ * New entries are first *buffered* in the shard's record, and later written as rows. A search has to read both.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import {
   compareIds,
@@ -11,6 +20,7 @@ import { formatLabels } from '../../../model/workflow/api/labels.js'
 import type { RunSummary } from '../../../model/workflow/api/run-types.js'
 import type { Labels, RunStatus } from '../../../model/workflow/api/types.js'
 
+/** Pages start small, because most searches need few runs from each shard, and then grow. */
 const PAGE_ROWS = { first: 16, last: 512 }
 
 export type RunPosition = Pick<RunSummary, 'id' | 'updatedAt'>
@@ -27,8 +37,11 @@ interface Entry {
 }
 
 /**
- * Finds the runs of a shard that have all the given labels. An entry of a label's index names the run's other labels too,
- * so any one of those indexes is enough. All are tried, so that the cost follows the label with the fewest runs.
+ * Finds the runs of a shard that have all the given labels. Without labels, it reads the status index.
+ *
+ * An entry names all labels of its run, so scanning the entries of any one label and filtering them is enough. We do
+ * not know which label is the rarest, so we read a page for each, and use the one that gets furthest. For `env=prod`
+ * and `order=17`, the cost thus depends on the few runs of that order.
  */
 export class RunIndexReader {
   readonly #db: Holdfast
@@ -39,14 +52,17 @@ export class RunIndexReader {
     this.#labels = formatLabels(labels)
   }
 
-  /** Returns the matches that may have no row yet. A run can appear more than once. */
+  /** Returns the matches among the entries that are buffered in a shard's record. A run can appear once per label. */
   buffered(record: ShardRecord | undefined): RunSummary[] {
     const index = this.#labels.length === 0 ? 'status' : 'label'
     const entries = record?.bufferedEntries?.filter(([name]) => name === index) ?? []
     return this.#matches(entries.map((entry) => this.#decode(entry.slice(1))))
   }
 
-  /** Each page is a separate scan, so a slow reader does not hold back MVCC garbage collection. */
+  /**
+   * Yields the matching rows of one status, from just before `before` back to `sinceMs`. Each page is a separate scan,
+   * so that a slow reader does not keep the store from discarding old versions.
+   */
   async *newestFirst(
     shard: ShardKey,
     { status, sinceMs, before }: { status: RunStatus; sinceMs: number; before: RunPosition },
@@ -54,6 +70,7 @@ export class RunIndexReader {
     for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
       const span = { start: [status, sinceMs], end: [status, last.updatedAt, last.id] }
       const pages = await this.#readEachIndex(shard, span, limit)
+      // A page that is not full has reached the end of the span. Of full pages, the best covers the longest time.
       const page = pages.find(({ length }) => length < limit) ?? pages.reduce(reachingFurtherBack)
       yield* this.#matches(page)
       if (page.length < limit) return
@@ -61,7 +78,10 @@ export class RunIndexReader {
     }
   }
 
-  /** Returns all matches in a span, as of one version. */
+  /**
+   * Returns all matches in a span from a single scan, and so as of one instant. With several labels, it raises the
+   * limit until the entries of one label fit into it.
+   */
   async snapshot(shard: ShardKey, span: Span): Promise<RunSummary[]> {
     for (let limit = this.#labels.length > 1 ? PAGE_ROWS.first : Number.POSITIVE_INFINITY; ; limit *= 4) {
       const pages = await this.#readEachIndex(shard, span, limit)
@@ -70,6 +90,7 @@ export class RunIndexReader {
     }
   }
 
+  /** Reads one page, newest first, for each label. Without labels, it reads one page of the status index. */
   #readEachIndex(shard: ShardKey, { start, end }: Span, limit: number): Promise<Entry[][]> {
     const options = { reverse: true, keysOnly: true, ...(Number.isFinite(limit) && { limit }) } as const
     const read = async (prefix: RowKey) => {
@@ -94,7 +115,7 @@ export class RunIndexReader {
   }
 }
 
-/** Decodes a status index entry, or the key of its row. */
+/** Decodes a status index entry, or the key of its row. Both end with `status, updatedAt, id`. */
 export function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
   const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
   return { id, status, updatedAt }

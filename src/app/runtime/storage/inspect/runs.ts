@@ -1,4 +1,15 @@
-/** Reads, counts and searches runs directly in the store. Their reducers are built in, so no host is needed. */
+/**
+ * Reads, counts and searches workflow runs directly in the store. A run is an entity whose code is built in, so neither
+ * a host nor the user's code is needed to load it.
+ *
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*. `RunGraph` shows the
+ * steps of both kinds. A function's finished steps leave the run's state, and are then only in its *journal*, which is
+ * stored in separate rows. Each `continueAsNew` starts a new *round* with a new journal, and old ones are erased.
+ * *Retention* is the cleanup that erases a finished run after some time.
+ *
+ * For searching, each shard of a workflow has an index of its runs by status and time. The *shard record* counts the
+ * runs of each status, and buffers the newest index entries until they are written as rows.
+ */
 
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -25,7 +36,7 @@ import { compareRuns, RunIndexReader, type RunPosition } from './run-index.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
 
-/** In the order of their indexes, which are adjacent. */
+/** The statuses of unfinished runs. No other status sorts between them, so one scan of the index can cover both. */
 export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
 const SCAN_CONCURRENCY = 64
 const ROUND_ATTEMPTS_MAX = 10
@@ -39,7 +50,8 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
     })
   } catch (error) {
     if (!isMissingRow(error)) rethrowExpiredScan(error)
-    // Retention erases a long journal before its run, and an operator must see a run whose journal is damaged.
+    // Part of the journal is gone, so show what the state alone has. Either retention is erasing the run, which starts
+    // with the journal, or the journal is damaged, and an operator must still be able to see the run.
     return readOpenGraph(db, key)
   }
 }
@@ -66,13 +78,17 @@ export async function readWithRun<T>(db: Holdfast, key: EntityKey, read: (run: R
     return await readInCurrentRound(db, key, read)
   } catch (error) {
     if (!isMissingRow(error)) rethrowExpiredScan(error)
-    // Retention erases a long journal up to a minute before its run.
+    // Retention erases a long journal up to a minute before its run. So missing rows mean damage only if the run is
+    // open.
     const { status } = await readRun(db, key)
     throw isFinished(status) ? runNotFound(key.id) : error
   }
 }
 
-/** The rows of an old round are erased, so this starts over if some are missing and the run has left its round meanwhile. */
+/**
+ * Calls `read` with the run's state. If `read` misses a row, the run may have started a new round meanwhile, or been
+ * replaced, and its old rows been erased. In that case this starts over with the new state.
+ */
 async function readInCurrentRound<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
   let run = await readRun(db, key)
   for (let attempt = 1; attempt <= ROUND_ATTEMPTS_MAX; attempt++) {
@@ -104,7 +120,8 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
   const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
   expectRunFormat(key, tail?.snapshot.schemaVersion)
   const entries: StoredHistoryEvent[] = []
-  // If retention has already truncated the log, start from its snapshot.
+  // Replay the commits: `historyOf` applies each to `folded.state`, and returns its events. A snapshot is used only to
+  // bridge a gap, which exists if retention has already deleted the start of the log.
   let folded = { n: 0, state: {} as RunEntityState }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
     if (rowType === 'snapshot' && revision > folded.n + 1)
@@ -126,7 +143,7 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
   return events
 }
 
-/** The value is left out if its round has been erased. */
+/** Adds a step's result to its event, if it is stored in a journal row. It is left out if that row has been erased. */
 async function withStoredValue(
   db: Holdfast,
   journal: Omit<JournalId, 'round'>,
@@ -154,6 +171,7 @@ export async function readStuckReason(
   }
 }
 
+/** Counts a workflow's runs by status. `labels` restricts these counts, but not `requiredTasks`. */
 export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels: Labels = {}): Promise<RunCounts> {
   const sums = new Map<string, number>()
   for (const record of await readShardRecords(db, workflow)) {
@@ -163,17 +181,21 @@ export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels
     RunStatus,
     number
   >
-  // The shards keep no counters per label, since their number would have no bound.
+  // The shards keep no counters per label, since there can be any number of labels. So count the matching runs.
   if (Object.keys(labels).length > 0) {
     for (const status of RUN_STATUSES) byStatus[status] = 0
     for await (const { status } of searchRuns(db, workflow, RUN_STATUSES, { labels })) byStatus[status]++
   }
+  // The other counters are named after a task, as `name@version`, and count the runs that still need it.
   return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
 /**
- * Lists runs, newest first, by merging the status indexes of all shards. Shard records are read before index rows,
- * because entries move from the record to a row and could otherwise be missed.
+ * Lists runs, newest first. It is a k-way merge of sorted *sources*: one for each shard and status, and one for the
+ * buffered index entries of all shards.
+ *
+ * The shard records are read before the index rows. An entry moves from the record to a row, so in the other order it
+ * could be missed in both places.
  */
 export async function* searchRuns(
   db: Holdfast,
@@ -188,6 +210,7 @@ export async function* searchRuns(
   }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
   const sinceMs = Math.ceil(Number(since))
+  // Only runs that are older than `last` are yielded. The empty id sorts first, so `until` itself is excluded.
   let last: RunPosition = { updatedAt: Math.ceil(Number(until)), id: '' }
   if (after !== undefined && compareRuns(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
@@ -196,6 +219,7 @@ export async function* searchRuns(
   const buffered = records
     .flatMap((record) => index.buffered(record))
     .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
+  // The sources whose next run has to be fetched before the newest candidate can be chosen.
   const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
     const present = statuses.filter((status) => records[shard.number]?.counts?.[status])
     return present.map((status) => index.newestFirst(shard, { status, sinceMs, before: last }))
@@ -216,6 +240,7 @@ export async function* searchRuns(
     const candidate = candidates.pop()
     if (candidate === undefined) return
     unread.push(candidate.source)
+    // Skip a run that was found twice, or a buffered one that is newer than the filter allows.
     if (compareRuns(candidate.run, last) >= 0) continue
     last = candidate.run
     remaining--
@@ -244,6 +269,7 @@ export async function selectOpenRuns(
   const index = new RunIndexReader(db, labels)
   const span = { start: [statuses[0]!, sinceMs], end: [statuses.at(-1)!, untilMs] }
   const shards = shardsOf(workflow).values()
+  // The concurrent calls share one iterator, so each shard is scanned once.
   const scanRemainingShards = async () => {
     for (const shard of shards) {
       const record = records[shard.number]

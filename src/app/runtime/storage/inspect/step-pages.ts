@@ -1,4 +1,11 @@
-/** Reads the steps of a workflow function in pages, because a run can have thousands. */
+/**
+ * Reads the steps of a workflow function in pages, because a run can have thousands.
+ *
+ * A step is found in one of two places. The run's state has the steps that are in progress. The *journal* has a *turn*
+ * for each outcome that the function has received, with a description of the step (`shown`). A restart *withdraws*
+ * turns by appending an entry. If it keeps the outcome of such a turn, the step returns to the state, and its
+ * `outcomeEntry` is the index of that turn. Steps are numbered in the order in which the function asked for them.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import type { GraphNode, RunGraph } from '../../../model/workflow/api/types.js'
@@ -18,7 +25,10 @@ export interface StepPage {
   readonly total: number
 }
 
-/** Returns the page that ends at `end`, by default the last. `graph` is that of the run's state alone. */
+/**
+ * Returns the page that ends at the position `end`, by default the last page. `graph` must have been built from `run`
+ * without the journal, so that its nodes are in the order of `nodesOf(run)`.
+ */
 export async function readStepPage(
   db: Holdfast,
   { key, run, graph }: { key: EntityKey; run: RunState; graph: RunGraph },
@@ -28,6 +38,7 @@ export async function readStepPage(
   // The whole journal is needed, because any later entry can withdraw a turn.
   const turns = turnsByStep(run, await readStoredEntries(db, journal, { from: 0, to: run.function!.entries }))
   const inState = new Map(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
+  // This node stands for the function itself, and is not one of its steps.
   inState.delete(FUNCTION_NODE)
   const numbers = [...new Set([...turns.keys(), ...inState.keys()])].sort((a, b) => a - b)
   const to = Math.min(end, numbers.length)
@@ -36,8 +47,10 @@ export async function readStepPage(
 
   const steps = new Map(inState)
   const shownTurns = shownNumbers.flatMap((number) => turns.get(number) ?? [])
+  // Large values are stored in rows of their own (spilled), and are read only for the steps on this page.
   for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
     const { node: number, step: name, value } = outcome!
+    // The state's description of a step is preferred, unless the step only points to its turn in the journal.
     const isHeld = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
     const step = isHeld ? inState.get(number)! : shownStepOf(name, shown!)
     steps.set(number, value === undefined ? step : { ...step, value })
@@ -45,7 +58,7 @@ export async function readStepPage(
   return { steps: shownNumbers.map((number) => steps.get(number)!), from, to, total: numbers.length }
 }
 
-/** Finds the turn with the outcome of each step. After a restart, that can be a withdrawn one. */
+/** Maps each step's number to the turn that has its outcome. After a restart, that can be a withdrawn turn. */
 function turnsByStep(run: RunState, entries: readonly JournalEntry[]): Map<number, StoredTurn> {
   const turns = new Map<number, StoredTurn>()
   for (const [, turn] of validTurns(entries)) if (turn.outcome !== undefined) turns.set(turn.outcome.node, turn)

@@ -1,4 +1,11 @@
-/** Decides whether a large value is still needed, from the stored state of the runs that its key names. */
+/**
+ * Decides whether a large value of a workflow run is still needed, or is garbage.
+ *
+ * Such values are stored in a bucket, under a key that names the run that made them and all its ancestors: `[workflow,
+ * id, startedAt, round]` for the *root* (the topmost run), then `[workflow, id, round]` for each descendant, and last a
+ * hash. The root's input has `'input'` and its hash in place of `startedAt` and `round`. A *round* is the part of a run
+ * between two calls of `continueAsNew`.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
@@ -27,7 +34,7 @@ export interface LivenessDeps {
 
 /**
  * The innermost run in a value's key that still exists decides, because it has made the value, or may have received it
- * from an erased child. It needs the value until it has left the round after the one named in the key.
+ * from an erased child. If a run is stored in a format that this release cannot read, the value is kept.
  */
 export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
   try {
@@ -39,11 +46,14 @@ export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boole
 }
 
 async function isNeededByOwner(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
+  // Go through the descendants from the innermost outward. Each has `workflow, id, round` at `at`.
   for (let at = key.length - 1 - CHILD_ELEMENTS; at >= ROOT_ELEMENTS; at -= CHILD_ELEMENTS) {
     const child = await readRunIfPresent(deps, key[at] as string, key[at + 1] as string)
-    // A run that has taken over a child's chosen id says nothing about that child's values.
+    // If the user's code chooses a child's id, an unrelated run may have that id by now. It then has another parent.
     if (child === undefined || !isEqualValue(child.parentScope, key.slice(0, at))) continue
-    // It may even have the same parent, so a chosen id can keep a value but not release it.
+    // With a chosen id, even a run of the same parent may be a successor of the one that made the value. So such a run
+    // can keep the value, but if it does not need it, its ancestors are asked too. A `tag` that is an object marks a
+    // chosen id.
     if (!hasDropped(child, key[at + 2] as number)) return true
     if (typeof child.parent?.tag !== 'object') return false
   }
@@ -66,6 +76,7 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
   for await (const entry of storage.bucketOf(workflow).scan({ keysOnly: true })) {
     const key = [workflow, ...(entry.key as ValueKey)]
     const scope = JSON.stringify(key.slice(0, -1))
+    // Keys that differ only in their hash are adjacent, and get the same answer.
     if (scope !== last.scope) last = { scope, isNeeded: await isNeeded(deps, key) }
     const mayBeStarting =
       parseValueKey(key).kind === 'input' && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS
@@ -73,6 +84,7 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
   }
 }
 
+/** Whether the run is done with the values of `round`. Those of the previous round may be the current round's input. */
 function hasDropped(run: RunState, round: number): boolean {
   return round < (run.function?.round ?? 0) - 1
 }

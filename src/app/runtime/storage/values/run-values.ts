@@ -1,3 +1,11 @@
+/**
+ * Moves large values between a workflow run and the user's code.
+ *
+ * A value above `INLINE_BYTES_MAX` does not fit into a run's state. It is stored in a bucket, and the run holds a
+ * *reference* (`LargeValue`) in its place. This file replaces results with references, and replaces the references in
+ * the arguments of a *job* (one attempt at a task) with their content. A *scope* is the key prefix of the values that
+ * one run makes. A run may load only values under the same topmost run as its own scope.
+ */
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { decode, encode } from '../../../model/entity/values.js'
@@ -34,8 +42,11 @@ const STORE_MS_MAX = 600_000
  * earlier release then fails the attempt, instead of giving its handler a reference.
  */
 const HAS_REFERENCES = 0xc1
-/** A smaller value certainly stays within `INLINE_BYTES_MAX`, however deeply a row nests it. */
+/**
+ * A margin for the bytes that are added when a value is nested in a row, so that it then still fits the inline limit.
+ */
 const NESTING_BYTES = 16
+/** The number of arrays in which `encodeNested` wraps a value. This proves that a row can hold it at that depth. */
 const NESTING_LEVELS = 6
 
 export function valueScopeOf({ type, id, jobId, round = 0, parentScope }: Job): ValueKey {
@@ -52,7 +63,8 @@ export function hasReferences(args: Uint8Array): boolean {
 }
 
 /**
- * Encodes what a run holds for a value of user code: the value, or a reference that is valid once `pending` is stored.
+ * Encodes what a run holds for a value of user code: the value itself, or else a reference that is valid once `pending`
+ * is stored. `encoded` is wrapped in an array of one element. `what` names the value in errors.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
@@ -62,12 +74,14 @@ export function toEncodedResult(
   scope: () => ValueKey,
   { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX } = {},
 ): EncodedResult & { readonly pending?: PendingValue } {
-  // The value is nested as in `sizeOf`, so one encoding validates and measures it. Each level adds one byte in front.
+  // One encoding validates the value, measures it and gives its bytes. Each wrapping array adds one byte in front, so
+  // cutting off that many bytes leaves the value alone, and cutting off one less leaves `[value]`.
   const nested = encodeNested(what, value)
   const bytes = nested.subarray(NESTING_LEVELS)
   if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
   const isScalar = typeof value !== 'object' && typeof value !== 'string'
-  // Data that only looks like a reference is stored too, so that loading returns it unchanged.
+  // User data that looks like a reference goes into the bucket even if it is small. Inline, it would be mistaken for
+  // one.
   if (isScalar || (bytes.length + NESTING_BYTES <= inlineBytesMax && !isLargeValue(value)))
     return { encoded: nested.subarray(NESTING_LEVELS - 1), bytes: nested.length }
   const pending = pendingValue(scope(), value, bytes)
@@ -88,7 +102,7 @@ export class RunValues {
   readonly storage: ValueStorage
   readonly #ports: AppPorts
   readonly #argumentsBudget = new ByteBudget(ARGUMENTS_BYTES_MAX)
-  /** Functions have their own budget, because tasks hold theirs for as long as they run. */
+  /** Workflow functions have their own budget. Tasks hold theirs for as long as they run, and would starve them. */
   readonly #functionsBudget = new ByteBudget(FUNCTION_LOADS_BYTES_MAX)
   readonly #cache: ValueCache
 
@@ -112,6 +126,7 @@ export class RunValues {
    * @throws NonRetryableError if a value is gone. The reason of `signal`, or a store error, once that has aborted.
    */
   async loadArguments(encoded: Uint8Array, scope: ValueKey, signal: AbortSignal) {
+    // Skip the `HAS_REFERENCES` byte.
     const args = decode<unknown[]>(encoded.subarray(1))
     const bytes = referencesIn(args).reduce((sum, { $largeValue }) => sum + $largeValue.bytes, 0)
     const release = await this.#argumentsBudget.reserve(bytes, signal)
@@ -144,10 +159,15 @@ export class RunValues {
     )
   }
 
-  /** Calls `action` with an encoded value, which is shared with other requests. A failed load is not retried. */
+  /**
+   * Calls `action` with an encoded value, or with one item of it if the reference names an item of a list. Concurrent
+   * requests for the same value share one load. A failed load is not retried.
+   */
   useShared<T>(reference: LargeValue, scope: ValueKey, action: (bytes: Uint8Array) => T | Promise<T>): Promise<T> {
     const { item, ...whole } = reference.$largeValue
     const { bytes } = whole
+    // The cache key includes the topmost run's workflow and id, so that a hit cannot bypass the check of the scope. A
+    // whole value and its list of items are cached separately.
     const name = JSON.stringify([scope[0], scope[1], whole, item === undefined])
     if (item === undefined)
       return this.#cache.use({ name, bytes, load: () => this.storage.load(reference, scope) }, action)
@@ -160,7 +180,8 @@ export class RunValues {
   async #loadArgument(argument: unknown, scope: ValueKey, signal: AbortSignal): Promise<Uint8Array> {
     if (isLargeValue(argument)) return this.#load(argument, scope, signal)
     if (!isLargeOutcome(argument)) return encodeRunValue('an argument', argument)
-    // The value comes last, so it can take the place of the one byte that encodes null.
+    // Build the encoding of `{ status, value }` without decoding the value. The value comes last, so its bytes can take
+    // the place of the one byte that encodes null.
     const start = encode({ status: argument.status, value: null }).subarray(0, -1)
     return Buffer.concat([start, await this.#load(argument.value, scope, signal)])
   }
@@ -170,7 +191,7 @@ function referencesIn(args: readonly unknown[]): LargeValue[] {
   return args.map((argument) => (isLargeOutcome(argument) ? argument.value : argument)).filter(isLargeValue)
 }
 
-/** Whether this is the `StepOutcome` that a compensation gets, for a step with a large result. */
+/** Whether this is the outcome of a step with a large result, as it is passed to the task that undoes that step. */
 function isLargeOutcome(argument: unknown): argument is { status: 'completed'; value: LargeValue } {
   const { status, value } = (argument ?? {}) as { status?: unknown; value?: unknown }
   return status === 'completed' && isLargeValue(value) && Object.keys(argument as object).length === 2

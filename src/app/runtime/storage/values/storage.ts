@@ -1,4 +1,11 @@
-/** Reads and writes the large values of runs. It handles them in encoded form, so that only user code pays for decoding. */
+/**
+ * Reads and writes the large values of workflow runs. It keeps them encoded, so that only user code pays for decoding.
+ *
+ * A value that is too large for a run's state is stored in a bucket, and the run holds a *reference* to it. The value's
+ * key is the *scope* of the run that made it, followed by a hash of the content. Every scope begins with the workflow
+ * and id of the *root*, the run's topmost ancestor. A run may read only values under its own root, so that a forged
+ * reference cannot reveal another run's data.
+ */
 import { Buffer } from 'node:buffer'
 import type { Bucket } from '../../../../client/buckets/types.js'
 import type { Holdfast } from '../../../../client/types.js'
@@ -18,7 +25,7 @@ import {
 import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 
 const LOAD_CONCURRENCY = 8
-/** Parts are large, so their requests get more time than others. */
+/** The options of bucket calls. They transfer much data, and so get a longer timeout than other requests. */
 const CALL = { timeout: 30_000 }
 const MSGPACK_ARRAY_32 = 0xdd
 
@@ -28,7 +35,7 @@ export interface PendingValue {
   readonly bytes: Uint8Array
 }
 
-/** `bytes` is the encoded `value`. */
+/** Builds the reference for a value, without storing it. `bytes` is the encoded `value`. */
 export function pendingValue(
   scope: ValueKey,
   value: unknown,
@@ -59,7 +66,9 @@ export class ValueStorage {
     this.#app = app
   }
 
-  /** The keys in it lack the first element of a `ValueKey`, which is `workflow`. */
+  /**
+   * Returns a workflow's bucket. A `ValueKey` begins with the workflow, and the rest of it is the key in this bucket.
+   */
   bucketOf(workflow: string): Bucket {
     return this.#db.bucket(keys.largeValues(this.#app, workflow))
   }
@@ -91,6 +100,11 @@ export class ValueStorage {
     return Array.isArray(list) ? list.map((item) => encodeRunValue('an item', item)) : []
   }
 
+  /**
+   * Loads a *paged* value: the results of a step that has started one child run per item of a list. They were stored in
+   * pages as they arrived. `key` is that of the last page, and each page links to the previous one. A result may itself
+   * be a reference. An item without a result is undefined.
+   */
   async #loadResults({ $largeValue: { key, length = 0 } }: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
     const items = new Array<Uint8Array>(Math.min(length, CHILDREN_MAX)).fill(encodeRunValue('a result', undefined))
     const references: [item: number, reference: LargeValue][] = []
@@ -103,6 +117,7 @@ export class ValueStorage {
       pageKey = page.previous
     }
     const remaining = references.values()
+    // The concurrent calls share one iterator, so each reference is loaded once.
     const loadRemaining = async () => {
       for (const [item, reference] of remaining) items[item] = await this.load(reference, scope)
     }

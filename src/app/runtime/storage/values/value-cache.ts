@@ -1,17 +1,24 @@
 import type { Clock } from '../../../../common/base/ports.js'
 import { ByteBudget } from './byte-budget.js'
 
-/** Long enough for a caller to ask for the next chunk of a result, or for a map to start its next child. */
+/**
+ * How long an unused value stays. It is enough for the next request of a series, such as that for a result's next
+ * chunk.
+ */
 const LINGER_MS = 1_000
 
 interface CacheEntry {
   readonly loaded: Promise<unknown>
   users: number
+  /** Gives the entry's bytes back to the budget. It does nothing until they have been reserved. */
   release(): void
   cancelExpiry(): void
 }
 
-/** Shares loaded values among the requests that need them at about the same time. Loads wait while it is full. */
+/**
+ * Shares the large values of workflow runs among the requests that need them at about the same time. Nothing is evicted
+ * to make room: while the cache is full, a new load waits until other values have expired.
+ */
 export class ValueCache {
   readonly #clock: Clock
   readonly #budget: ByteBudget
