@@ -1,3 +1,10 @@
+/**
+ * An entity's messages wait in its outbox until their receiver has taken them. A receiver is *full* if too many bytes
+ * wait for it, and steps that send to it are then refused (decisions 0050 and 0088).
+ *
+ * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the step if one of
+ * its receivers is full. The caller of a refused command retries, and a refused timer waits.
+ */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
 import { entityName } from '../../model/entity/rows.js'
@@ -5,22 +12,25 @@ import type { SendGate } from '../../model/entity/send-gate.js'
 import { parseTimerName } from '../../model/entity/timers.js'
 import { type Failure, failure } from '../base/messages.js'
 
-/** A waiting timer is tried again after this time, in case it no longer sends. Each further one adds `each`. */
+/**
+ * A refused timer is tried again after `first`, in case it no longer sends. So that many such timers do not all run at
+ * once, each one that is already waiting adds `each`.
+ */
 const TIMER_RETRY_MS = { first: 5_000, each: 50 }
 
-/**
- * Decides which work must wait for one of an entity's receivers to catch up (decisions 0050 and 0088).
- *
- * Only running a handler shows where it sends. So it runs, and its step is undone if one of its receivers is full.
- */
+/** Makes the gates for one entity's handlers, and remembers which of them have been refused. */
 export class Backpressure {
-  /** The handlers that have been refused. For any other, preparing a cheap undo would most likely be wasted. */
+  /**
+   * The handlers that have been refused before. Only before these is the state copied, so that undoing their step needs
+   * no reload. For any other, the copy would most likely be wasted.
+   */
   readonly #refusedHandlers = new Set<string>()
   readonly #waitingTimers = new Map<string, { readonly receiver: Receiver; readonly retryAtMs: number }>()
 
   /**
-   * For a message, the limit is raised by its sender's backlog for this entity. Backlogs cannot increase all the way
-   * around a cycle, so entities that send to each other cannot deadlock.
+   * If the call is itself a message, the limit is raised by `senderBacklogBytes`, which is what its sender has queued
+   * for this entity. A step is then refused only if this entity's backlog is larger than its sender's. That cannot be
+   * true all the way around a cycle, so entities that send to each other cannot deadlock.
    */
   gateForCall(machine: EntityMachine, { name }: Call, senderBacklogBytes = 0): SendGate | undefined {
     return this.#gate(machine, `command ${name}`, senderBacklogBytes)

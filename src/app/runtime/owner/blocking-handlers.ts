@@ -1,11 +1,15 @@
 /**
- * The commands and views that have recently blocked a host until it ended. A quarantine covers one input of one entity,
- * but clients choose both. So these handlers run with a time limit on all entities of their type (decision 0132).
+ * Lists the commands and views that have recently blocked a host's event loop for so long that its watchdog ended it.
+ *
+ * The watchdog also quarantines the invocation: that one input is no longer run on that one entity. But a client could
+ * hang the next host by changing either the input or the entity's id. So a listed handler runs with a time limit on all
+ * entities of its type, until its entry expires (decision 0132).
  */
 import type { Holdfast } from '../../../client/types.js'
 import { keys, parseBlockingHandlerKey, type ShardKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 
+/** Lists a handler whose host the watchdog is about to end. */
 export async function recordBlockingHandler(
   db: Holdfast,
   { app, type }: ShardKey,
@@ -14,7 +18,11 @@ export async function recordBlockingHandler(
   await db.put(keys.blockingHandlers(app, type, handler), true, { ttl: ttlMs, codec: 'msgpack' })
 }
 
-/** Lists a handler until the returned function is called. The unique `token` keeps other entries for it intact. */
+/**
+ * Lists a handler that is still running, but has been for so long that other hosts may take over its shard. If it
+ * returns after all, call the returned function to withdraw the entry. The unique `token` keeps that from deleting the
+ * entries that others have written for the same handler.
+ */
 export async function recordSuspectedHandler(
   db: Holdfast,
   { app, type }: ShardKey,

@@ -50,7 +50,10 @@ function hasAllBits(layer: Uint8Array, itemHash: number): boolean {
   return true
 }
 
-/** Mixes the hash again for each probe, because the ids of one shard have the same remainder of it. */
+/**
+ * Returns the bit that a probe tests, using the finalizer of MurmurHash3. The plain hash would not do: it also chooses
+ * an id's shard, so all ids in one filter agree in its low bits.
+ */
 function bitOf(layer: Uint8Array, itemHash: number, probe: number): number {
   let bits = itemHash + Math.imul(probe + 1, 0x9e3779b9)
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)

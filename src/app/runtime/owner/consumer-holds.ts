@@ -1,3 +1,8 @@
+/**
+ * Tells retention and erasure which commits of a shard its consumers still have to read. A consumer processes the
+ * commits of an entity type in the background. It is split into partitions, and each partition stores its position in
+ * the shards that it reads.
+ */
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { partitionOf } from '../../model/consumer/partition.js'
@@ -32,7 +37,8 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
       const partition = partitionOf(number, { shards: definition.shards, partitions })
       const { offset } = await readPartitionState(db, { app, type: consumer, number: partition }, type, partitions)
       const { after, changes, initialAfterId } = offset.positions[number] ?? START_POSITION
-      // A consumer that has its initial states and all changes needs nothing else in the shard.
+      // A new consumer may first read the state of every entity, and `initialAfterId` is set until it has. `changes`
+      // counts the commits that matter to consumers. With both done, it needs no commit that the shard has now.
       const hasCaughtUp = initialAfterId === undefined && changes >= current.changes
       return {
         consumer,

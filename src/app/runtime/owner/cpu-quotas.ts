@@ -4,14 +4,15 @@ import { type ClientScope, limitMessage, type Visitor } from '../../model/entity
 import type { AppPorts } from '../base/ports.js'
 
 /**
- * A burst may use the quota of this much time. Others decide how often a watched view runs, so watches stop early, and
- * leave the rest to the client's own requests.
+ * A client may use the CPU quota of this much time at once. A watched view runs whenever somebody else changes the
+ * entity, so watches are stopped at half of the burst. That leaves the other half to the client's own requests.
  */
 const BURST_MS = { request: 10_000, watch: 5_000 }
 /** A token is one millisecond's worth of an account's quota. */
 const RATE = { capacity: BURST_MS.request, tokensPerMs: 1 }
 export const NO_ACCOUNTS: readonly CpuAccount[] = []
 
+/** One party whose CPU time is limited: a named caller, the anonymous visitors of an address, or a whole address. */
 export interface CpuAccount {
   readonly scope: ClientScope
   readonly key: string

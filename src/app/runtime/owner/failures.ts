@@ -33,7 +33,10 @@ export class FailureIndex {
     this.#shard = shard
   }
 
-  /** Takes over the rows of earlier owners. `recheck` must lead to `onProgress` if an entity has recovered. */
+  /**
+   * Takes over the rows that earlier owners have written. It calls `recheck` with the id of each failing entity. That
+   * must make the entity call `onProgress`, which removes the failures that have ended meanwhile.
+   */
   load(recheck: (id: string) => void): void {
     const shard = this.#shard
     if (shard.fence.summary.lastCommitAt === 0) return
@@ -48,8 +51,10 @@ export class FailureIndex {
       for (const [id, failures] of rows) if (!this.#failures.has(id)) this.#failures.set(id, failures)
       if (this.#failures.size === 0 && shard.fence.summary.failures === undefined) return
       this.#updateCounts()
+      // An empty batch writes the shard's record, which has the counts.
       shard.commits.add([])
-      // Which presence handlers are due depends on leases, which this owner does not inherit.
+      // Whether onConnect or onDisconnect is due depends on the open sockets, which only the earlier owner knew. If such
+      // a handler is still due and still fails, it is reported again.
       for (const [id, failures] of rows) this.#remove(id, (each) => each.kind === 'presence' && failures.includes(each))
       for (const id of rows.keys()) recheck(id)
     }
@@ -92,7 +97,10 @@ export class FailureIndex {
     this.#report(id, failure)
   }
 
-  /** Removes the failures whose work is no longer pending. Null stands for a suspension, which has its own index. */
+  /**
+   * Removes the failures of timers, messages and ticks that are no longer `pending`. Null removes all of an entity's
+   * failures, because it has been erased, or has been suspended and so is listed in another index.
+   */
   onProgress(id: string, pending: PendingWork | null): void {
     const failures = this.#failures.get(id)
     if (failures === undefined) return
@@ -137,6 +145,9 @@ export class FailureIndex {
   }
 }
 
+/**
+ * Returns whether the work that has failed still has to be done. A failed load has not, since the entity has just run.
+ */
 function isPending(
   { kind, subject, since, messageId }: EntityFailure,
   { timers, messages, present }: PendingWork,

@@ -56,8 +56,8 @@ export class Fence {
   }
 
   /**
-   * Takes ownership of the shard by rewriting its record. `mayClaim` decides whether to take over a shard that a higher
-   * definition version has claimed before.
+   * Takes ownership of the shard by rewriting its record. If a host with a higher `version` of the entity type has
+   * claimed the shard before, `mayClaim` decides whether this host takes it nevertheless.
    *
    * @throws FencedError if the record keeps changing, or `mayClaim` returns false.
    */
@@ -96,14 +96,16 @@ export class Fence {
   /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
+    this.#sequence++
     const record: ShardRecord = {
       claimId: this.claimId,
-      sequence: ++this.#sequence,
+      sequence: this.#sequence,
       schemaVersion: this.#schemaVersion,
       ...this.summary.stored,
     }
     const recordKey = keys.shardRecord(this.#shard)
-    // The record is the first write, so its range decides a batch that spans ranges, and is never locked by one.
+    // A batch with index entries spans ranges, and commits in two phases. The range of its first write decides the
+    // outcome, and holds no locks meanwhile. So with the record first, no batch ever makes a reader of it wait.
     const operations: BatchOperation[] = [
       { check: recordKey, ifVersion: this.#recordVersion },
       operationOf({ key: recordKey, value: encode(record) }),

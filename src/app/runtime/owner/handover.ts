@@ -15,7 +15,9 @@ import type { Shard, ShardHost } from './shard.js'
 const MS_PER_ENTITY = 20
 /** The time budget for releasing all shards. A stopping host must finish before its supervisor kills it. */
 const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
+/** The longest pause between the releases of two shards. */
 const PAUSE_MS_MAX = 1_500
+/** How long a release waits for the shard's last batch to commit. */
 const LAST_BATCH_MS = 300
 const READ_OPTIONS = { timeout: 500 }
 
@@ -34,7 +36,8 @@ export class OutgoingHandovers {
   }
 
   /**
-   * Queues a shard. If no callback waits for it and its successor has disappeared in the meantime, it is not released.
+   * Queues a shard for its release, after which the `waiting` callbacks are called. Without callbacks, the shard stays
+   * here after all if the host that was to take it has disappeared by its turn.
    */
   add(shard: Shard, ...waiting: (() => void)[]): void {
     if (shard.phase !== 'owned') return this.#release(shard, waiting)
@@ -67,14 +70,17 @@ export class OutgoingHandovers {
     this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())
   }
 
-  /** Notifies the waiters after the last batch has committed, or a timeout. An earlier claim would fence that batch. */
+  /**
+   * Releases a shard, and calls `waiting` once its last batch has committed, or after a timeout. If the next host
+   * claimed the shard sooner, that batch would be rejected, and its calls would have to be retried.
+   */
   #release(shard: Shard, waiting: (() => void)[]): void {
     const notify = () => {
       cancel()
       for (const action of waiting.splice(0)) action()
     }
     const cancel = this.#clock.setTimer(shard.phase === 'ended' ? 0 : LAST_BATCH_MS, notify)
-    // The last checkpoints must be in a batch that the next owner waits for.
+    // Stopping the ticks saves each entity's live state. Those rows must be in the batch that the next owner waits for.
     shard.ticker.stop()
     shard.commits.afterCommit(() => this.#clock.defer(notify))
     shard.release()
@@ -95,8 +101,7 @@ export class IncomingHandover {
   constructor({ ports, router }: ShardHost, key: ShardKey, claim: () => Shard | null) {
     this.#claim = claim
     ports.db.get<ShardRecord>(keys.shardRecord(key), READ_OPTIONS).then((record) => {
-      this.#owner =
-        record === undefined ? null : router.responsiveLink(record.claimId.slice(0, record.claimId.lastIndexOf('.')))
+      this.#owner = record === undefined ? null : router.responsiveLink(hostOfClaim(record.claimId))
       if (this.#owner === null) return this.#finish()
       this.#owner.requestRelease(key, this.#finish)
       for (const [request, respond] of this.#waiting.splice(0)) this.serve(request, respond)
@@ -120,4 +125,9 @@ export class IncomingHandover {
       else shard.serve(request, respond)
     }
   }
+}
+
+/** The id of a claim has the form `hostName.counter`. */
+function hostOfClaim(claimId: string): string {
+  return claimId.slice(0, claimId.lastIndexOf('.'))
 }

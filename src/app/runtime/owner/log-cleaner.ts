@@ -111,7 +111,7 @@ export async function* allEntities(shard: CleanedShard): AsyncGenerator<Activati
   }
 }
 
-/** Returns whether a live host runs an older version of the type. This host may then be a canary that is removed. */
+/** Returns whether a live host runs an older version of the type. This host's release may then still be rolled back. */
 function hasOlderHosts({ host, definition }: CleanedShard): boolean {
   return [...host.router.directory.hosts.values()].some(({ entityTypes }) =>
     entityTypes.some(({ type, schemaVersion }) => type === definition.type && schemaVersion < definition.schemaVersion),
@@ -125,6 +125,7 @@ function indexSpan(shard: ShardKey, beforeMs: number): { start: RowKey; end: Row
 /** One pass over the due entries of a shard's retention index. It can be interrupted after any batch. */
 class CleaningPass {
   readonly #shard: CleanedShard
+  /** How far each consumer has read. A commit that one still needs is kept beyond its retention, up to a limit. */
   readonly #holds: readonly RetentionHold[]
   /** Commits from before this time have passed their retention. */
   readonly #expiredBeforeMs: number
@@ -182,13 +183,16 @@ class CleaningPass {
     }
     // The scan goes from old to new, and returns each snapshot just before its commit.
     const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0), reverse: true }
+    // The expired rows that have been read but not deleted.
     const rows: StoredRow[] = []
     for await (const page of pages(shard, span)) {
       const kept = page.find((row) => !isSnapshot(row) && !this.#isExpired(row))
       rows.push(...(kept === undefined ? page : page.slice(0, page.indexOf(kept))))
       // The log must start with a snapshot whose commit has expired. That commit proves to `searchEarlierCalls` that
       // no call within the retention is missing.
-      await this.#delete(rows.splice(0, Math.max(0, rows.slice(0, -1).findLastIndex(isSnapshot))))
+      const lastSnapshotAt = rows.slice(0, -1).findLastIndex(isSnapshot)
+      const obsolete = rows.splice(0, Math.max(0, lastSnapshotAt))
+      await this.#delete(obsolete)
       if (kept === undefined) continue
       const hasLaterSnapshot = [...rows.slice(-1), ...page.slice(page.indexOf(kept))].some(isSnapshot)
       if (!hasLaterSnapshot) await this.#addSnapshot(entity)
@@ -232,7 +236,7 @@ class CleaningPass {
     if (snapshot !== null) write(this.#shard, [snapshot])
   }
 
-  /** From then on, the shard's `erasedAt` stands in for the tombstone. */
+  /** Deletes an expired tombstone. The shard's `erasedAt` then refuses the calls that are older than its time `ms`. */
   #deleteTombstone(entry: RowKey, hashed: EntityKey, ms: number): void {
     if (this.#shard.phase !== 'owned') return
     const stats = this.#shard.commits.add([entry, tombstoneKey(hashed, ms)].map(sharedDelete))

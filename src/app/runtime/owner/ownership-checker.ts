@@ -12,16 +12,17 @@ const SHARED_READ_OPTIONS = { timeout: 500 }
  * Makes queries from memory linearizable, by confirming that no other host has committed to the shard. Like ReadIndex
  * in Raft, one store read confirms all queries of an event loop tick.
  *
- * Every claim rewrites the app's epoch row after writing the shard record and before its first step. Suppose that we
- * read the epoch row and then find our own claim in the shard record. As long as the epoch row keeps that version, no
- * other claim can have taken a step. So usually only the epoch row has to be read.
+ * A host owns a shard while the shard's record names its claim. To save reading that record for each shard, the app has
+ * one *epoch* row. Every claim rewrites it, after writing the shard record and before running any command. Suppose that
+ * we read the epoch row and then find our own claim in the shard record. As long as the epoch row keeps that version, no
+ * other claim can have run a command. So usually only the epoch row has to be read.
  */
 export class OwnershipChecker {
   isClosed = false
   readonly #ports: AppPorts
   readonly #directory: Directory
   readonly #epochKey: RowKey
-  /** For each shard, the version of the epoch row after which its record was last seen to hold our claim. */
+  /** For each shard, the version of the epoch row that we had read when its record last showed our claim. */
   readonly #epochs = new WeakMap<ShardServices, number>()
   #waiting = new Map<ShardServices, (() => void)[]>()
 
@@ -42,7 +43,8 @@ export class OwnershipChecker {
     const writes = [...this.#directory.whileAppExists, { put: this.#epochKey, value: null }]
     const put = (tries: number) => this.#ports.db.batch(writes, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
-    // A change of the pause ends the claim. `pauseRecoveredApps` relies on this read following the write.
+    // Find out whether an operator has paused or resumed the app, which ends the claim. `pauseRecoveredApps` relies on
+    // this read following the write.
     await retryTransient(this.#ports, () => !this.isClosed, this.#directory.pause.refresh)
   })
 

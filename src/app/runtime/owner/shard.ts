@@ -372,9 +372,12 @@ export class Shard implements ParentShard {
   }
 
   /**
-   * The call that creates an entity can usually skip the load. `StoredIds` knows that for any id, once it has scanned
-   * the shard. A call with `createsEntity` need not wait for that: if an earlier attempt of it had run, that attempt
-   * would have created the entity at or after `issuedAt`. So if all entities outside memory are older, this one is new.
+   * Decides how urgently to load an entity that is not in memory, or that it is new and needs no load.
+   *
+   * `StoredIds` knows for most ids that they have no rows, once it has scanned the shard. A call with `createsEntity`,
+   * whose id its caller has just generated, need not wait for that. Only an earlier attempt of the same call could have
+   * created the entity, and that would have happened at or after `issuedAt`. So if all entities outside memory are
+   * older than the call, this one is new.
    */
   #loadPriorityFor(request: HostRequest): LoadPriority {
     if (request.op === 'events' || (request.op === 'watch' && !request.isLive) || request.op === 'output') return 'last'

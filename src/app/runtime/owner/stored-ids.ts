@@ -9,10 +9,13 @@ const REBUILD_IDS_MIN = 65_536
  * Knows which ids have no rows in a shard, so that the first call of a new entity or run needs no load. That load would
  * find nothing, but its scan costs about half as much CPU as a whole short run.
  *
- * Invariant: an id that has rows is in the owner's memory, in the filter, or beyond the part of the shard that has been
- * scanned. It holds because the scan starts after the claim, only entities in memory write rows, and each of them is
- * added when it is evicted. The one exception is a quarantine that the watchdog of an earlier owner writes late. The call
- * that caused it is older than the claim, and such calls always load their entity.
+ * The ids that do have rows are collected in a Bloom filter, by a slow scan of the shard's keys. Invariant: such an id is
+ * in the owner's memory, in the filter, or beyond the part of the shard that has been scanned. It holds because the scan
+ * starts after this host has claimed the shard, only entities in memory write rows, and each of them is added to the
+ * filter when it is evicted.
+ *
+ * There is one exception. If a call hangs the previous owner, that host's watchdog may write a quarantine row for the
+ * entity after the scan has passed. But that call is older than this claim, and such calls always load their entity.
  *
  * The scan advances by one page after several loads that found nothing. Its cost is thus proportional to what those
  * loads have wasted, and a shard that gets no new ids is never scanned.
@@ -24,7 +27,7 @@ export class StoredIds {
   #scannedUpTo: string | null = null
   /** The size of the filter when the scan reached the end of the shard. Null until then. */
   #sizeAfterScan: number | null = null
-  /** Infinity while no page is wanted. */
+  /** How many more loads must find nothing before the next page is scanned. Infinity during a read, and after the scan. */
   #emptyLoadsUntilPage: number
 
   constructor(shard: ShardServices) {
@@ -41,6 +44,7 @@ export class StoredIds {
   onEvicted(id: string): void {
     this.#add(id)
     if (this.#sizeAfterScan === null || this.#filter!.size < Math.max(REBUILD_IDS_MIN, 2 * this.#sizeAfterScan)) return
+    // The filter cannot forget deleted ids, so start again with an empty one.
     this.close()
     this.#emptyLoadsUntilPage = this.#shard.host.ports.limits.emptyLoadsPerIdScan
   }
@@ -66,6 +70,7 @@ export class StoredIds {
   async #readPage(): Promise<string[]> {
     const { key: shard, host } = this.#shard
     const start = keys.entity({ shard, id: this.#scannedUpTo === null ? '' : `${this.#scannedUpTo}\0` })
+    // The shard's other rows have a nested tuple in place of an id, which sorts after every string.
     const end = [...keys.shardRecord(shard), []]
     const ids: string[] = []
     for await (const { key } of host.ports.db.scan({ start, end, limit: host.ports.limits.idScanRows, keysOnly: true }))
@@ -85,7 +90,7 @@ export class StoredIds {
     }
     limits.onHit('idScanRows')
     this.#scannedUpTo = idOfEachRow.at(-1)!
-    // Where logs are long, a page yields few ids, and has to be earned by more loads.
+    // If the logs are long, a page has few ids and saves little. Then more loads must be wasted before the next one.
     this.#emptyLoadsUntilPage = Math.max(limits.emptyLoadsPerIdScan, limits.idScanRows / ids.size)
   }
 

@@ -6,11 +6,14 @@ export interface LogPosition {
 
 /**
  * Remembers the ids of an entity's recent calls, so that most new calls are known not to be duplicates without reading
- * the log. It holds the id of every call committed after the position `#forgotten`, in two generations that expire in
- * turn.
+ * the log. It holds the id of every call that was committed after the position `#forgotten`.
+ *
+ * The ids are in two sets. New ones go into the young set. Every few seconds, `rotate` drops the old set, and the young
+ * one becomes the old one.
  */
 export class RecentCalls {
   #forgotten: LogPosition
+  /** The old set has the calls after `#forgotten` up to this position, and the young set the later ones. */
   #oldGenerationEnd: LogPosition
   #old: Set<string> | null = null
   #young: Set<string> | null = null

@@ -1,4 +1,15 @@
-/** The owner's side of `App.eraseHistory` (decision 0142). Every step can be repeated, so a retry completes the work. */
+/**
+ * The owner's side of `App.eraseHistory`, which removes an entity's past events and outcomes, for example to forget a
+ * person (decision 0142). The current state stays. The steps are:
+ *
+ * 1. Check that nothing still needs the history: no undelivered message, dead letter or consumer. Otherwise return an
+ *    `Obstacle`, a text that tells the operator what to resolve.
+ * 2. Find or write a snapshot at or after the last revision to erase.
+ * 3. Blank that snapshot's commit, and delete all older rows of the log and their other copies.
+ * 4. If the entity is deleted, remove the snapshot too, and leave only a tombstone.
+ *
+ * Every step can be repeated, so a retry completes the work.
+ */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { StoredCommit } from '../../../model/entity/commit.js'
@@ -22,6 +33,7 @@ import {
   write,
 } from './rows.js'
 
+/** The hashes of this many erased calls are kept, so that a late retry of one of them does not run again. */
 const REMEMBERED_CALLS_MAX = 10_000
 const IN_USE = 'it keeps being called; try again'
 
@@ -31,7 +43,8 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   if (!shard.definition.isUserCode) throw invalidArgument('the type', type, 'an entity type')
   const activation = await shard.load(id)
   const { key, exists, revision: latest, nextRevision, pending } = activation.requireMachine()
-  // Dead letters outlive a log that retention has purged. Its revisions were below those of the next log.
+  // For a deleted entity, erase everything. Retention may have purged its log already, but not its dead letters. Their
+  // revisions are all below the one at which a new log would start.
   const upTo = exists ? Math.min(requested, latest) : nextRevision - 1
   const message = [...pending.messages.values()].find(({ revision }) => revision <= upTo)
   if (message !== undefined) {
@@ -41,7 +54,8 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   await shard.commits.flushed()
   if (await hasRowsUpTo(shard, keys.index(shard.key, 'deadLetters', id), upTo))
     return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key.app}`
-  if (latest === 0) {
+  const hasLog = latest > 0
+  if (!hasLog) {
     await recordErasure(shard)
     return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)
   }
@@ -49,6 +63,7 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   const revision = (await shard.fetch(() => findSnapshot(shard, key, upTo))) ?? (await writeSnapshot(shard, id))
   const last = await shard.fetch(() => shard.host.ports.db.getEntry<StoredCommit>(keys.commit(key, revision)))
   if (last === undefined) return IN_USE
+  // If an earlier attempt has blanked the commit, all consumers had read it by then.
   const obstacle = await findConsumerObstacle(shard, id, { upTo, version: last.value.erased ? 0 : last.version })
   if (obstacle !== null) return obstacle
 
@@ -60,7 +75,10 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   return exists ? null : purge(shard, key, revision)
 }
 
-/** Backups still hold the history, even if the log has expired, and a partial restore must not bring it back unasked. */
+/**
+ * Notes the time of the erasure in the shard's record. Backups still hold the history, and this makes a partial restore
+ * from an earlier backup ask before it brings an entity back.
+ */
 function recordErasure(shard: CleanedShard): Promise<void> {
   shard.fence.summary.historyErasedAt = shard.nowMs()
   if (shard.phase === 'owned') shard.commits.add([])
@@ -74,8 +92,9 @@ async function hasRowsUpTo(shard: CleanedShard, prefix: RowKey, revision: number
 }
 
 /**
- * Returns the revision of the first snapshot that holds nothing of the history up to `upTo`. All attempts of an erasure
- * thus wait for consumers to reach the same commit, however busy the entity is.
+ * Returns the revision of the first snapshot at or after `upTo` whose outbox has no message of the erased commits, or
+ * null. Taking the first one, and not the latest, makes every retry choose the same commit. Consumers then have a fixed
+ * point to reach, however busy the entity is.
  */
 async function findSnapshot({ host }: CleanedShard, key: EntityKey, upTo: number): Promise<number | null> {
   const after = Math.max(0, upTo - 1)
@@ -98,7 +117,11 @@ async function writeSnapshot(shard: CleanedShard, id: string): Promise<number> {
   return revision
 }
 
-/** A consumer that missed the commit which removes a user would keep that user in its output for ever. */
+/**
+ * Returns an obstacle if a consumer has not read the shard up to the store `version`, or has dead-lettered one of the
+ * entity's commits up to `upTo`. A consumer that missed the commit which removes a user would keep that user in its
+ * output for ever.
+ */
 async function findConsumerObstacle(
   shard: CleanedShard,
   id: string,
@@ -115,7 +138,10 @@ async function findConsumerObstacle(
   return null
 }
 
-/** Erases the events in memory, and the old durable state from which a live state began. */
+/**
+ * Erases the history's two copies outside the log: the recent events that are kept in memory for watchers, and the
+ * earlier durable state that a game loop has stored as its starting point.
+ */
 async function eraseCopies(shard: CleanedShard, key: EntityKey): Promise<void> {
   const before = await shard.load(key.id)
   before.onHistoryErased()
@@ -129,7 +155,7 @@ async function eraseCopies(shard: CleanedShard, key: EntityKey): Promise<void> {
 
 /** Removes the rows that still have the id of a deleted entity. */
 async function purge(shard: CleanedShard, key: EntityKey, revision: number): Promise<Obstacle | null> {
-  // Records outlive the log that retention has purged.
+  // Without a log, only idempotency records can be left, because they outlive it.
   if (revision === 0 && (await eraseRecords(shard, key, shard.fence.recordVersion)) === 0) return null
   const entries = await findRetentionEntries(shard, key.id)
   const activation = await shard.load(key.id)

@@ -1,12 +1,25 @@
+/**
+ * Blanks the oldest commit that a log keeps. A log cannot lose its last commit, because that carries the revision and
+ * the time. But the commit's events and outcome may be personal data, or have passed their retention.
+ *
+ * The blank commit keeps hashes of the ids of the erased calls. From them, the entity can tell whether a call that
+ * arrives late has already run.
+ */
 import { type ErasedCalls, type StoredCommit, startsLog } from '../../../model/entity/commit.js'
 import { type EntityKey, hash, keys } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
 import { rowsNewestFirst } from '../../base/log.js'
 import { type CleanedShard, write } from './rows.js'
 
+/** The value of `ErasedCalls.afterMs` if the hashes cover the whole log. It is earlier than any call, and is stored. */
+const WHOLE_LOG = -1
+
 interface Redaction {
   readonly revision: number
-  /** How many calls up to that revision are remembered. Older ones may have run, for all that the entity knows. */
+  /**
+   * We keep the hashes of the last `callsMax` calls up to `revision`. A retry of an older call is refused, because we
+   * cannot tell whether it ran.
+   */
   readonly callsMax: number
 }
 
@@ -19,13 +32,15 @@ export async function redactCommit(shard: CleanedShard, entity: EntityKey, redac
   const stored = await shard.fetch(() => shard.host.ports.db.getEntry<StoredCommit>(key))
   if (stored === undefined) return
   const commit = stored.value
-  if (commit.erased && commit.erased.calls.length <= redaction.callsMax) return
+  const isDone = commit.erased !== undefined && commit.erased.calls.length <= redaction.callsMax
+  if (isDone) return
   const calls = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
   const erased = { ...calls, version: commit.erased?.version ?? stored.version }
   write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies StoredCommit) }])
   await shard.commits.flushed()
 }
 
+/** Collects the hashes of call ids from `revision` backward, and the time after which that list is complete. */
 async function summarizeCalls(
   { host }: CleanedShard,
   entity: EntityKey,
@@ -36,12 +51,13 @@ async function summarizeCalls(
   for await (const { rowType, revision, bytes } of rowsNewestFirst(host.ports.db, entity, upTo)) {
     if (rowType !== 'commit') continue
     const commit = decode<StoredCommit>(bytes)
+    // A commit that was blanked before stands for all the calls whose hashes it has.
     const added = commit.erased?.calls ?? (commit.call === undefined ? [] : [hash(commit.call.id)])
     afterMs = commit.timeMs
     if (calls.length + added.length > callsMax) break
     calls.push(...added)
     if (commit.erased !== undefined) return { calls, afterMs: commit.erased.afterMs }
-    if (startsLog(revision, commit)) return { calls, afterMs: -1 }
+    if (startsLog(revision, commit)) return { calls, afterMs: WHOLE_LOG }
   }
   return { calls, afterMs }
 }

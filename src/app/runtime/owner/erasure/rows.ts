@@ -1,4 +1,8 @@
-/** Finds and deletes the rows of an owned shard, for retention and for erasure. All writes go through the shard's fence. */
+/**
+ * Helpers that find and delete the rows of a shard that this host owns, for retention and for erasure. They work in
+ * pages, so that a long log needs little memory. Their writes join the shard's ordinary batches, and so stop when
+ * another host claims the shard.
+ */
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
 import {
@@ -31,10 +35,13 @@ interface Span {
   readonly reverse?: boolean
 }
 
-/** The last action of `exclusively` for each entity that has one. */
+/** For each shard and entity id, the last action that `exclusively` has queued. */
 const lastActions = new WeakMap<CleanedShard, Map<string, Promise<unknown>>>()
 
-/** Makes the actions on one log take turns, because one could otherwise write a row that another has deleted. */
+/**
+ * Runs `action` once the earlier actions for the same entity have ended, and their rows are committed. If retention and
+ * an erasure overlapped, one could write back a row that the other has just deleted.
+ */
 export async function exclusively<T>(shard: CleanedShard, id: string, action: () => Promise<T>): Promise<T> {
   const actions = lastActions.get(shard) ?? new Map<string, Promise<unknown>>()
   lastActions.set(shard, actions)
@@ -66,6 +73,7 @@ export async function* pages(shard: CleanedShard, span: Span): AsyncGenerator<St
     yield page
     if (page.length < PAGE_ROWS) return
     const { key } = page.at(-1)!
+    // A span excludes its end. Appending null gives the first key after this one.
     rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
   }
 }
@@ -78,7 +86,10 @@ export function deletesOf(rowKeys: readonly RowKey[]): RowWrite[] {
   return rowKeys.map((key) => ({ key, value: null }))
 }
 
-/** Returns a delete that retention and an erasure may both add to one batch. */
+/**
+ * Returns a delete that may be added to one batch twice, as retention and an erasure might do. A batch must not name a
+ * key twice, and drops the earlier of two writes with the same `dedupKey`.
+ */
 export function sharedDelete(key: RowKey): RowWrite {
   return { key, value: null, dedupKey: key.slice(1).flat().join(' ') }
 }
@@ -96,7 +107,11 @@ export function eraseLog(shard: CleanedShard, key: EntityKey, revision: number):
   return eraseSpan(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0) })
 }
 
-/** Erases the outcomes in the idempotency records that were written up to a store version. Returns their number. */
+/**
+ * An idempotency record stores the outcome of a call that had an idempotency key. This replaces an entity's records, up
+ * to a store version, with ones that have neither the outcome nor the entity's id, but still keep their calls from
+ * running again. Returns their number.
+ */
 export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToVersion: number): Promise<number> {
   const { idempotencyRecordMs } = shard.host.ports.limits
   let count = 0
@@ -111,7 +126,10 @@ export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToV
   return count
 }
 
-/** Returns the keys of the retention index that name an id. The index is ordered by time, so this reads the whole period. */
+/**
+ * The retention index tells the log cleaner when to visit which entity. This returns its keys for one id, between two
+ * times. The index is ordered by time, so all entries of that period are read.
+ */
 export async function findRetentionEntries(
   shard: CleanedShard,
   id: string,

@@ -1,8 +1,12 @@
 /**
- * A tombstone stands in for a log that was erased before its retention, so that a late retry cannot create the entity or
- * run again (decision 0142). It has only a hash of the id, and expires when the log would have.
+ * Keeps a late retry of a call from creating an erased entity or run again (decision 0142).
  *
- * Raising the shard's `erasedAt` at once would do the same, but would also fail the calls in flight to all other new ids.
+ * Normally the entity's log shows that the call has already run. If the log is erased before its retention has passed,
+ * a *tombstone* takes its place. It has only a hash of the id, and the time of the log's last commit. Calls that were
+ * issued before that time are refused. The tombstone expires when the log would have.
+ *
+ * The shard's record also has one such time for all its ids, `erasedAt`. Raising that at once would be simpler, but
+ * would refuse the calls in flight that create other entities.
  */
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'

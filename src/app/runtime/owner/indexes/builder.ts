@@ -1,3 +1,10 @@
+/**
+ * Fills in the index entries of a shard's existing entities, in the background.
+ *
+ * A *build* adds an index to the entities that existed before it was declared. A *refresh* computes all entries again,
+ * because new code may migrate the stored states differently. Each has a position: the id of the first entity that it
+ * has not done yet. A build is *blocked* at an entity whose entries cannot be computed, and retries it periodically.
+ */
 import { type Build, withBuild } from '../../../model/entity/indexes/progress.js'
 import { compareIds, keys, parseIdIndexKey } from '../../../model/entity/rows.js'
 import { coalesced } from '../../base/timing.js'
@@ -60,7 +67,10 @@ export class IndexBuilder {
       this.#cancelRetry = clock.setTimer(BLOCKED_RETRY_MS, () => this.wake())
   })
 
-  /** Whatever is furthest behind goes first, so that it catches up with the rest, and then shares its loads. */
+  /**
+   * Returns the lowest position of any build or refresh. Working there lets it catch up with the others, after which
+   * one load of an entity serves them all.
+   */
   #nextId(): string | undefined {
     const { builds, progress } = this.#shard.indexes
     const positions = builds.filter(({ blockedBy }) => blockedBy === null).map(({ from }) => from)
@@ -72,10 +82,11 @@ export class IndexBuilder {
   async #indexPage(from: string, limit: number): Promise<void> {
     const shard = this.#shard
     const { indexes } = shard
-    // An index that is adopted from now on may miss some of this page's visits.
-    const served = indexes.builds.map(({ id }) => id)
+    // Only the builds that exist now may advance. One that begins during this page has missed some of its visits.
+    const buildsAtStart = indexes.builds.map(({ id }) => id)
     indexes.blockers.clear()
-    // The scan must find the entities that were created before their indexes were adopted.
+    // An entity that was created just before its shard learnt of an index may still be in a batch, and the scan must
+    // find it.
     await shard.commits.flushed()
     const page = await shard.fetch(() => this.#readPage(from, limit))
     if (page.ids.length > 0) await this.#waitForTurn(page.ids.length)
@@ -83,7 +94,7 @@ export class IndexBuilder {
     await shard.commits.flushed()
     for (const activation of visited) this.#maybeEvict(activation)
     for (const build of indexes.builds) {
-      if (served.includes(build.id) && covers(page, build.from))
+      if (buildsAtStart.includes(build.id) && covers(page, build.from))
         indexes.save(withBuild(indexes.progress, build.id, this.#advanced(build, page)))
     }
     const { refreshFrom } = indexes.progress

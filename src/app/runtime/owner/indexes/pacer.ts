@@ -4,7 +4,10 @@ const ENTITIES_PER_SECOND = { busy: 500, idle: 5_000 }
 /** A host counts as busy for this long after it was seen to serve a request. */
 const BUSY_MS = 1_000
 
-/** Limits the rate at which all builds of a host load entities. No shard waits for another's reads or writes. */
+/**
+ * Limits the rate at which a host loads entities in order to add them to a new index. The limit is lower while the host
+ * serves requests. A shard only reserves a time slot here, so a shard whose range is slow holds up no other.
+ */
 export class BuildPacer {
   readonly #clock: Clock
   readonly #requestsServed: () => number

@@ -1,3 +1,12 @@
+/**
+ * The indexes that an entity type declares, as one shard maintains them. The terms are:
+ *
+ * - The *catalog*, in the app's registry, lists every index of the type. During a deploy it includes indexes that this
+ *   host's code does not declare. The host maintains those too, as far as it can compute them.
+ * - The shard's *progress* says which indexes are complete (`ready`) in this shard. Each other one has a *build*, which
+ *   holds the id from which entities may lack their entries. `IndexBuilder` advances it.
+ * - A *blocker* is an entity whose entries cannot be computed, and that therefore stops a build.
+ */
 import { assert } from '../../../../common/base/assert.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../../../model/entity/definition.js'
@@ -59,7 +68,10 @@ export class ShardIndexes {
   readonly #shard: ShardServices
   readonly #onWork: () => void
   #catalog = EMPTY_CATALOG
-  /** The indexes whose entries this code can compute. If an entity exceeds its limits, the last ones give way. */
+  /**
+   * The indexes whose entries this code can compute, most important first. If an entity has more entries than it may
+   * have in all, it is left out of the last ones.
+   */
   #computable: { readonly index: RegisteredIndex; readonly spec: IndexSpec }[] = []
 
   /** `onWork` is called when there may be something new to build. */
@@ -77,7 +89,10 @@ export class ShardIndexes {
     return fence.summary.indexes ?? initialProgress(indexingCodeOf(host, definition))
   }
 
-  /** The builds that this owner works on. An index that is kept only for a rollback is left to its own release. */
+  /**
+   * The builds that this owner works on. The catalog keeps an index of the previous release in case of a rollback, but
+   * only a host that declares such an index builds it.
+   */
   get builds(): Build[] {
     const wanted = this.#computable.filter(
       ({ spec }) => this.#shard.definition.indexes.includes(spec) || isCurrentIndex(this.#catalog, spec),
@@ -110,6 +125,8 @@ export class ShardIndexes {
     this.#computable = computableIndexes(definition, catalog)
     this.save(withCatalog(withCode(this.progress, indexingCodeOf(host, definition)), catalog))
     this.#rankIndexes()
+    // No later batch writes entries of the indexes that have left the catalog. Once the queued batches are committed,
+    // the record says so, and the entries may be purged.
     const { dropping } = this.progress
     commits.afterCommit(() => {
       this.save({ ...this.progress, dropping: this.progress.dropping.filter((id) => !dropping.includes(id)) })
@@ -117,6 +134,7 @@ export class ShardIndexes {
     this.#onWork()
   }
 
+  /** Puts the progress into the shard's record, and makes sure that a batch writes it. */
   save(progress: IndexProgress): void {
     const { fence, commits, phase } = this.#shard
     if (phase === 'ended' || isEqualValue(progress, fence.summary.indexes)) return
@@ -125,7 +143,10 @@ export class ShardIndexes {
     commits.add([])
   }
 
-  /** An index that the shard adopts during this read has no rows of the entity yet, since only a loaded entity writes them. */
+  /**
+   * Reads an entity's stored entries, as part of its load. If the catalog gains an index meanwhile, the result is still
+   * right: only a loaded entity writes entries, so this one has none in that index yet.
+   */
   async read(entity: EntityKey): Promise<StoredEntries> {
     const ids = this.#catalog.indexes.map(({ id }) => id)
     const rows = await this.#shard.host.ports.db.getMany<Entries>(ids.map((id) => indexKeys.entriesOf(entity, id)))
@@ -190,10 +211,15 @@ export class ShardIndexes {
     }
   }
 
+  /** Records that some entries depend on this code's migrations, so that the next release refreshes them. */
   #noteMigration(): void {
     if (!this.progress.usesMigrations) this.save({ ...this.progress, usesMigrations: true })
   }
 
+  /**
+   * Marks an index as incomplete, because an entity lacks its entries. The build of an index of the latest release
+   * resumes at that entity. That of an older index starts again from the first entity.
+   */
   #invalidate(indexId: number, { id, error }: Blocker): void {
     const lowest = this.blockers.get(indexId)
     if (lowest === undefined || compareIds(id, lowest.id) <= 0)

@@ -1,3 +1,9 @@
+/**
+ * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
+ * a periodic *checkpoint* stores it. Each present caller can set an *input*, such as a direction, which the ticks read.
+ * A tick can also take a durable step, for example by emitting an event. Its result is then shown to watchers only once
+ * that step is committed.
+ */
 import type { Holdfast } from '../../../../client/types.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,3 +1,7 @@
+/**
+ * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
+ * a periodic *checkpoint* stores it. This file decides when ticks and checkpoints are due.
+ */
 import type { LiveDefinition } from '../../../model/entity/live/types.js'
 import type { ShardServices } from '../services.js'
 
@@ -6,8 +10,9 @@ const CATCH_UP_TICKS_MAX = 3
 /** Ticks pause once a write has waited this long, so that a former owner or an outage cannot run far ahead of the store. */
 const WRITE_WAIT_MS_MAX = 2_000
 /**
- * The shards of a type take turns in this many groups. Those of a group share a turn of the event loop, and their
- * checkpoints share a sync on the nodes. A single group would make inputs and commands wait for all ticks of the host.
+ * The shards of a type are divided into this many groups, which tick at evenly spaced moments. The shards of one group
+ * tick in the same turn of the event loop, so their checkpoints share an fsync. With a single group, inputs and
+ * commands would have to wait for all the ticks of the host.
  */
 const GROUPS = 4
 
@@ -41,7 +46,7 @@ export class Ticker {
     if (this.#shard.phase !== 'owned' || this.#shard.isPaused) return
     this.#entities.add(entity)
     if (this.#cancelTimer !== null) return
-    this.#lastTick = Math.floor(this.#position())
+    this.#lastTick = Math.floor(this.#nowInTicks())
     this.#setTimer()
   }
 
@@ -62,24 +67,23 @@ export class Ticker {
   }
 
   /** The fraction of their interval by which this shard's ticks and checkpoints are ahead of the first group's. */
-  get #phase(): number {
+  get #groupOffset(): number {
     return (this.#shard.key.number % GROUPS) / GROUPS
   }
 
-  /** The current time in ticks. */
-  #position(): number {
-    return this.#shard.host.ports.clock.monotonicMs() / this.#live.intervalMs + this.#phase
+  #nowInTicks(): number {
+    return this.#shard.host.ports.clock.monotonicMs() / this.#live.intervalMs + this.#groupOffset
   }
 
   #setTimer(): void {
-    const delayMs = (this.#lastTick + 1 - this.#position()) * this.#live.intervalMs
+    const delayMs = (this.#lastTick + 1 - this.#nowInTicks()) * this.#live.intervalMs
     this.#cancelTimer = this.#shard.host.ports.clock.setTimer(Math.max(1, Math.ceil(delayMs)), this.#onTimer)
   }
 
   readonly #onTimer = (): void => {
     try {
       // A timer can fire a little early.
-      this.#runUpTo(Math.max(this.#lastTick + 1, Math.floor(this.#position())))
+      this.#runUpTo(Math.max(this.#lastTick + 1, Math.floor(this.#nowInTicks())))
     } catch (error) {
       return this.#shard.end(error)
     }
@@ -91,13 +95,14 @@ export class Ticker {
     const { commits, definition, host } = this.#shard
     const { clock, metrics } = host.ports
     const due = tick - this.#lastTick
-    const periodOf = (each: number) => Math.floor(each / this.#live.ticksPerCheckpoint + this.#phase)
+    const periodOf = (each: number) => Math.floor(each / this.#live.ticksPerCheckpoint + this.#groupOffset)
     const isCheckpointDue = periodOf(tick) > periodOf(this.#lastTick)
     const isPaused = clock.monotonicMs() - commits.waitingSinceMs >= WRITE_WAIT_MS_MAX
     this.#lastTick = tick
     let dropped = 0
     for (const entity of this.#entities) {
-      dropped += isPaused ? due : due - entity.tick(Math.min(due, 1 + CATCH_UP_TICKS_MAX))
+      const done = isPaused ? 0 : entity.tick(Math.min(due, 1 + CATCH_UP_TICKS_MAX))
+      dropped += due - done
       if (isCheckpointDue) entity.checkpoint()
     }
     if (dropped > 0) metrics?.onTicksDropped(definition.type, dropped)

@@ -1,3 +1,8 @@
+/**
+ * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
+ * a periodic *checkpoint* stores it. This file serves the watchers of its views. A *feed* holds the current value of
+ * one watched view, for all watchers that pass the same arguments.
+ */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { evaluateLiveView } from '../../../model/entity/live/view.js'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'

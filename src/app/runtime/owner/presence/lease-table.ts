@@ -1,8 +1,16 @@
+/**
+ * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
+ * renewing a *lease* for it at the entity's owner. A lease also carries the socket's current *input* for the entity's
+ * game loop. A *sweep* is one run of the timer that ages the leases; see sweeper.ts.
+ */
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { LEASE_MS, type LeaseInput, type LeasesRequest, type RenewedLease } from '../../base/messages.js'
 import { sweepsIn } from './sweeper.js'
 
-/** An input outlasts one lost renewal. So a player whose server has died stops moving well before leaving. */
+/**
+ * An input expires this long after its last renewal. That survives one lost renewal, but is shorter than the lease. So
+ * a player whose server has died stops moving well before leaving the game.
+ */
 const INPUT_MS = 5_000
 /** Bounds the memory of one entity. The limit on its watched views keeps the number of callers far below this. */
 const LEASES_MAX = 20_000
@@ -73,14 +81,18 @@ export class LeaseTable {
   apply({ server: name, sequence, renewed, lapsed, released }: LeasesRequest): boolean {
     const server = this.#servers.get(name) ?? { sequence: -1, heardAtSweep: 0, byId: new Map() }
     if (sequence <= server.sequence) return true
-    if (server.sequence < 0 && this.#servers.size >= LEASES_MAX) return false
+    const isNewServer = !this.#servers.has(name)
+    if (isNewServer && this.#servers.size >= LEASES_MAX) return false
     this.#servers.set(name, server)
     server.sequence = sequence
     server.heardAtSweep = this.sweeps
     for (const id of released) this.#remove(server, id)
     for (const id of lapsed) this.#setInput(server.byId.get(id), null)
     let hasRoom = true
-    for (const each of renewed) if (!this.#maybeRenew(server, each)) hasRoom = false
+    for (const lease of renewed) {
+      const isRenewed = this.#maybeRenew(server, lease)
+      hasRoom &&= isRenewed
+    }
     return hasRoom
   }
 

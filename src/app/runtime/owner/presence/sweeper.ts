@@ -1,3 +1,8 @@
+/**
+ * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
+ * renewing a *lease* for it at the entity's owner. A *sweep* runs twice per second, and ends the leases that have not
+ * been renewed.
+ */
 import type { AppPorts } from '../../base/ports.js'
 import { every } from '../../base/timing.js'
 
@@ -37,7 +42,8 @@ export class PresenceSweeper {
   }
 
   #sweep(): void {
-    // A deployed host that has lost contact with the store refuses renewals, which is not the fault of the callers.
+    // A deployed host that cannot confirm its own assignment refuses all requests, including renewals. That is not the
+    // callers' fault, so their leases do not age meanwhile.
     if (this.#ports.assignment?.hasLease() === false) return
     try {
       for (const entity of this.#entities) if (!entity.sweep()) this.#entities.delete(entity)

@@ -1,3 +1,8 @@
+/**
+ * Watched views of an entity's durable state. A *feed* holds the current value of one watched view, for all watchers
+ * that pass the same arguments. This file decides when feeds are evaluated, and `ViewWatchers` answers the long polls
+ * from them.
+ */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
@@ -31,6 +36,7 @@ export class DurableViews {
         return name === feed.name || feed.hasPublished(revision)
       },
       firstSteps: (feed, [, , seen]) => {
+        // The watcher's revision may be from the log of an earlier entity with this id, and then says nothing.
         const isPurged = seen < firstRevision
         if (!isPurged && seen > revision)
           return [failureStep(futureRevisionError(this.#entity.key, { from: seen, revision }))]

@@ -1,3 +1,7 @@
+/**
+ * Watchers follow an entity's events by long polling. Each poll names the last revision that the watcher has seen. It
+ * is answered with the events of later commits, once those are durable.
+ */
 import { type Commit, decodeCommit, startsLog } from '../../../model/entity/commit.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { encode } from '../../../model/entity/values.js'
@@ -14,6 +18,7 @@ import {
 import type { ActiveEntity } from '../active-entity.js'
 import { futureRevisionError } from './durable-views.js'
 
+/** A poll for older events reads at most this many rows of the log. */
 const PAST_ROWS_MAX = 1_000
 /** The estimated memory overhead of an update. */
 const UPDATE_BYTES = 256
@@ -82,7 +87,10 @@ export class EventWatchers {
     this.#from = 0
   }
 
-  /** Replies to expired polls, and returns whether anybody still watches. For `retained`, see `FeedTable.sweep`. */
+  /**
+   * Replies to expired polls, and returns whether anybody still watches. `retained` adds up the bytes that all entities
+   * of the host keep for watchers that lag. Beyond the host's limit, the events in memory are dropped.
+   */
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     if (this.#polls.length > 0) this.#usedMs = nowMs
     this.#polls = this.#polls.filter((poll) => !this.#maybeRespond(poll, nowMs - poll.startedMs >= LONG_POLL_MS))

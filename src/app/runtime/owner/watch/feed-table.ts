@@ -1,3 +1,11 @@
+/**
+ * A *feed* holds the current value of one watched view, for all watchers that pass the same arguments. A view that is
+ * declared `perCaller` has a feed for each caller too.
+ *
+ * Clients can multiply such feeds at will, so whoever creates one pays for its memory and CPU time. A view without
+ * arguments that all callers share has only one feed. Its memory is free, and whoever changes the entity pays for
+ * updating it.
+ */
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
 import { type CpuAccount, cpuAccountsOf, NO_ACCOUNTS } from '../cpu-quotas.js'

@@ -1,3 +1,11 @@
+/**
+ * The successive values of one watched view.
+ *
+ * Each value has a *position*. For a view of the durable state, that is the entity's revision. For a view of the live
+ * state, which a game loop changes in memory, it counts the published ticks. A value is first *recorded*, right after
+ * the change. It is *published* to watchers only once that change is committed. Watchers then get an *edit*, which is
+ * the difference from the value before as JSON text.
+ */
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { AppLimits } from '../../../model/entity/limits.js'
@@ -7,9 +15,15 @@ import { encode, encodeChecked } from '../../../model/entity/values.js'
 import type { ViewInvocation } from '../../../model/entity/view.js'
 import { type ViewStep, viewStepBytes } from '../../base/messages.js'
 
-/** An edit adds at most this many bytes per character to the encoded value. `0.1` takes nine, and so does `€€€`. */
+/**
+ * Each character of an edit adds at most this many bytes to the encoded value. For example, the three characters `0.1`
+ * become a float of nine bytes, and `€€€` takes nine bytes in UTF-8.
+ */
 const GROWTH_PER_CHARACTER_MAX = 3
-/** A value is measured again once it may have grown by this much, so that the host's budget sees it. */
+/**
+ * Measuring a value means encoding it. That is repeated once its edits may have added `bytes` plus `ratio` times its
+ * last size, so that the host's memory budget sees the growth.
+ */
 const UNMEASURED_MAX = { bytes: 64 * 1024, ratio: 16 }
 
 /** Charges a feed's memory and CPU time to its creator. */
@@ -21,7 +35,10 @@ interface FeedAccounting {
 
 const UNCOUNTED: FeedAccounting = { onResized: () => {}, meter: (evaluate) => evaluate() }
 
-/** A result that watchers may not see yet. It stands for all positions from `since`, whose own results were skipped. */
+/**
+ * A result that is recorded but not published. If too many were waiting, it has replaced the ones before it, back to
+ * the position `since`. Otherwise `since` equals `position`.
+ */
 interface PendingResult {
   readonly since: number
   readonly position: number
@@ -34,7 +51,10 @@ interface PendingResult {
  * if a watcher needs all of it, or it may have become too large.
  */
 export class ViewFeed {
-  /** Distinguishes this feed from all others, on any host. They may have run other code, so its edits do not fit theirs. */
+  /**
+   * Distinguishes this feed from all others, on any host. A watcher that got its value from another feed needs a whole
+   * new value, because that feed may have run another version of the view.
+   */
   readonly name: string
   readonly invocation: ViewInvocation
   /** The position of the last result that was recorded, or -1. */
@@ -47,7 +67,7 @@ export class ViewFeed {
   #encoded: Uint8Array | null = null
   /** The size of the value when it was last encoded, and an upper bound on its growth since. */
   #size = { measured: 0, added: 0 }
-  /** All changes after `#basePosition`. */
+  /** The published changes after the value at `#basePosition`, oldest first. That is -1 until there is a value. */
   readonly #steps: ViewStep[] = []
   #basePosition = -1
   #stepBytes = 0

@@ -1,3 +1,9 @@
+/**
+ * Serves the watchers of views. A *feed* holds the current value of one watched view, for all watchers that pass the
+ * same arguments. A process watches by long polling. Its poll has a *cursor* for each of its watchers, which names the
+ * feed and the position of the value that the watcher has. The poll is answered as soon as any cursor is behind its
+ * feed.
+ */
 import type { ErrorCode } from '../../../../common/base/errors.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
