@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
-      for (const entry of bufferedEntries) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
+      for (const [index, fairnessKey, id] of bufferedEntries) if (index === 'busy') ids.push(fairnessKey, id)
     replacement: |-
       for (const entry of bufferedEntries.slice(0, 0)) if (entry[0] === 'busy') ids.push(entry[1], entry[2])

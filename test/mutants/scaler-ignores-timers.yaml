@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/platform/runner/next-due.ts
     text: |-
-      this.#first(keys.index(shard, 'timers')),
+      this.#first(keys.index(shard, 'timers'), parseTimerKey),
     replacement: |-
-      this.#first(keys.index(shard, 'suspended')),
+      this.#first(keys.index(shard, 'suspended'), parseTimerKey),
