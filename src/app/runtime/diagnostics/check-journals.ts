@@ -53,24 +53,29 @@ export class JournalCheck {
     // them.
     const rounds = (this.#rounds.get(id) ?? []).filter(({ startedAt }) => startedAt > (predecessor?.startedAt ?? -1))
     this.#rounds.delete(id)
-    const state = run?.function
+    const functionState = run?.function
     if (
-      rounds.some(({ startedAt, round }) => state === undefined || startedAt !== run!.startedAt || round > state.round)
+      rounds.some(
+        ({ startedAt, round }) =>
+          functionState === undefined || startedAt !== run!.startedAt || round > functionState.round,
+      )
     )
       yield 'it has the journal of another run or round'
     // The cleanup of a finished run erases its journal first, so that journal may be incomplete.
-    if (state === undefined || isFinished(run!.status)) return
-    const current = rounds.find(({ startedAt, round }) => startedAt === run!.startedAt && round === state.round)
+    if (functionState === undefined || isFinished(run!.status)) return
+    const current = rounds.find(({ startedAt, round }) => startedAt === run!.startedAt && round === functionState.round)
     const { rows = new Map<number, number>(), values = new Set(), spilled = [] } = current ?? {}
     // Follow the rows from index 0. Each must begin where the previous one ends.
     let length = 0
     for (let count = rows.get(0); count; count = rows.get(length)) length += count
     const total = [...rows.values()].reduce((sum, count) => sum + count, 0)
-    if (length !== state.entries || total !== length)
-      yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${state.entries}`
+    if (length !== functionState.entries || total !== length)
+      yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${functionState.entries}`
     // Steps that are still in the run's state can have spilled results too.
-    const waiting = nodesOf(run!).flatMap(({ number, spilledBytes }) => (spilledBytes === undefined ? [] : [number]))
-    const lost = [...spilled, ...waiting].find((step) => !values.has(step))
+    const spilledInState = nodesOf(run!).flatMap(({ number, spilledBytes }) =>
+      spilledBytes === undefined ? [] : [number],
+    )
+    const lost = [...spilled, ...spilledInState].find((step) => !values.has(step))
     if (lost !== undefined) yield `its journal lacks the result of step ${lost}`
   }
 }

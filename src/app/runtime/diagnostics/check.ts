@@ -19,6 +19,7 @@ import {
 } from '../../model/entity/definition.js'
 import type { Entries } from '../../model/entity/indexes/entries.js'
 import { INDEX_TAG, parseEntriesKey } from '../../model/entity/indexes/rows.js'
+import type { Listing } from '../../model/entity/listing.js'
 import { markedFormatOf } from '../../model/entity/log-policy.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
@@ -224,7 +225,7 @@ class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
   /** The ids in the index `all`, which must list exactly the existing entities, except runs. */
-  readonly #listed = new Set<string>()
+  readonly #inAllIndex = new Set<string>()
   readonly #suspended = new Set<string>()
   readonly #checkpointed = new Set<string>()
   /** The ids whose logs are scheduled for cleanup. */
@@ -284,7 +285,7 @@ class ShardCheck {
   finish(): void {
     this.#finishLog()
     for (const id of new Set([
-      ...this.#listed,
+      ...this.#inAllIndex,
       ...this.#checkpointed,
       ...this.#timerIndex.keys(),
       ...this.#overflowRows.keys(),
@@ -346,7 +347,7 @@ class ShardCheck {
 
   #addIdIndexRow(index: ShardIndex, key: RowKey, value: unknown): void {
     const { id } = parseIdIndexKey(key)
-    if (index === 'all') this.#listed.add(id)
+    if (index === 'all') this.#inAllIndex.add(id)
     else if (index === 'live') this.#checkpointed.add(id)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(key), value)
@@ -394,21 +395,9 @@ class ShardCheck {
     // indexes.
     const { state, listing = null } = machine ?? {}
     if (log.exists) this.#context.indexes?.addEntity(log.key, this.#suspended.has(id) ? null : log.finalState(machine))
-    const wakeAt = this.#timerIndex.get(id) ?? null
-    // The argument is the period to which the time is rounded down, so 1 ms gives the exact time of the earliest work.
-    const firstMs = pending?.requiredWakeAt(1) ?? null
-    this.#timerIndex.delete(id)
     if (shardNumber(id, shards) !== this.key.number) report(`it does not belong in shard ${this.key.number}`)
-    if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
-    if (listing !== null) this.#runIndexes.expect(id, listing)
-    else if (this.#listed.delete(id) !== log.exists)
-      report(log.exists ? 'it is missing from the index' : 'it does not exist, but is in the index')
-    if (this.#checkpointed.delete(id) && !log.exists) report('it does not exist, but has a live state')
-    if (!log.exists && !this.#inRetentionIndex.has(id)) report('it does not exist, but its log will never be purged')
-    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs))
-      report('its timer index entry is missing, or later than its pending work')
-    else if (pending !== null && wakeAt !== pending.wakeAt)
-      report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
+    this.#checkIndexRows(log, listing)
+    this.#checkTimerIndex(log)
     this.#checkTimers(id, pending?.timers ?? [])
     for (const failure of this.#failures.get(id) ?? [])
       if (failure.kind === 'presence' || failure.kind === 'tick')
@@ -420,11 +409,7 @@ class ShardCheck {
     this.#outputs.addLog(id, revision, run ?? undefined)
     for (const problem of this.#journals.finish(id, run ? (state as RunEntityState) : {})) report(problem)
     for (const problem of this.#intents.finish(id, run ?? undefined)) report(problem)
-    const oldest = messages.find(({ type, to, issuedAt }) => this.#isStuck(id, 'outbox', `${type}/${to}`, issuedAt))
-    if (oldest !== undefined) {
-      const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'
-      this.#report('warnings', id, `${describe(oldest)} is not delivered yet; ${cause}`)
-    }
+    this.#checkOutbox(id, messages)
     const loadError = this.#errorOf(id, 'load', '')
     if (loadError !== undefined) this.#report('warnings', id, loadError)
     if (log.exists) result.entities++
@@ -438,6 +423,44 @@ class ShardCheck {
       rejected,
       messages,
     })
+  }
+
+  /** Checks that the built-in indexes list an entity exactly if they should. */
+  #checkIndexRows(log: LogCheck, listing: Listing | null): void {
+    const { id } = log.key
+    const report = (problem: string) => this.#report('problems', id, problem)
+    if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
+    if (listing !== null) this.#runIndexes.expect(id, listing)
+    else {
+      const isInIndex = this.#inAllIndex.delete(id)
+      if (isInIndex !== log.exists)
+        report(log.exists ? 'it is missing from the index' : 'it does not exist, but is in the index')
+    }
+    const hasCheckpoint = this.#checkpointed.delete(id)
+    if (hasCheckpoint && !log.exists) report('it does not exist, but has a live state')
+    if (!log.exists && !this.#inRetentionIndex.has(id)) report('it does not exist, but its log will never be purged')
+  }
+
+  /** The entity's entry in the timer index must be the one that its log names, and no later than its earliest work. */
+  #checkTimerIndex({ key: { id }, pending }: LogCheck): void {
+    const report = (problem: string) => this.#report('problems', id, problem)
+    const wakeAt = this.#timerIndex.get(id) ?? null
+    // The argument is the period to which the time is rounded down, so 1 ms gives the exact time of the earliest work.
+    const earliestWorkMs = pending?.requiredWakeAt(1) ?? null
+    this.#timerIndex.delete(id)
+    if (earliestWorkMs !== null && (wakeAt === null || wakeAt > earliestWorkMs))
+      report('its timer index entry is missing, or later than its pending work')
+    else if (pending !== null && wakeAt !== pending.wakeAt)
+      report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
+  }
+
+  /** Warns of the oldest undelivered message that is overdue. */
+  #checkOutbox(id: string, messages: readonly PendingMessage[]): void {
+    const oldest = messages.find(({ type, to, issuedAt }) => this.#isStuck(id, 'outbox', `${type}/${to}`, issuedAt))
+    if (oldest !== undefined) {
+      const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'
+      this.#report('warnings', id, `${describe(oldest)} is not delivered yet; ${cause}`)
+    }
   }
 
   #report(list: 'problems' | 'warnings', id: string, text: string): void {

@@ -15,7 +15,9 @@ const SCAN_CONCURRENCY = 16
 export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, count: number): Promise<string[]> {
   const records = await readShardRecords(db, workflow)
   const found = new Map<string, RunSummary>()
-  const add = (run: RunSummary) => OPEN_STATUSES.includes(run.status) && found.set(run.id, run)
+  const add = (run: RunSummary) => {
+    if (OPEN_STATUSES.includes(run.status)) found.set(run.id, run)
+  }
   // Each shard has an index of its runs by status and time. Its newest entries are still in the shard's record.
   for (const record of records)
     for (const entry of record?.bufferedEntries ?? []) if (entry[0] === 'status') add(decodeIndexEntry(entry))

@@ -18,7 +18,7 @@ export class AwaitedIndexes {
    * By entity type, the description of an unbuilt index from the last read. Null means that all new indexes were ready,
    * and the type is not read again. A type without an entry has not been read yet.
    */
-  readonly #known = new Map<string, string | null>()
+  readonly #unbuiltByType = new Map<string, string | null>()
 
   constructor(host: HostServices & LocalHost) {
     this.#host = host
@@ -33,7 +33,7 @@ export class AwaitedIndexes {
     if (first === undefined) return undefined
     // After a failed read, the next sample tries again.
     this.#read().catch(() => {})
-    return this.#known.get(first.type) ?? `the new indexes of ${first.type}`
+    return this.#unbuiltByType.get(first.type) ?? `the new indexes of ${first.type}`
   }
 
   readonly #read = coalesced(async () => {
@@ -43,13 +43,14 @@ export class AwaitedIndexes {
       const added = this.#newSignatures(definition)
       const statuses = await readIndexStatuses(ports.db, { app: router.directory.app, type, shards })
       const unbuilt = statuses.find((status) => status.state !== 'ready' && added.includes(signatureOf(status)))
-      this.#known.set(type, unbuilt ? `the index ${unbuilt.name} of ${type}: ${describeBuild(unbuilt)}` : null)
+      this.#unbuiltByType.set(type, unbuilt ? `the index ${unbuilt.name} of ${type}: ${describeBuild(unbuilt)}` : null)
     }
   })
 
   #awaitedTypes(): EntityDefinition[] {
     return [...this.#host.definitions.values()].filter(
-      (each) => each.indexes.length > 0 && this.#known.get(each.type) !== null && this.#newSignatures(each).length > 0,
+      (each) =>
+        each.indexes.length > 0 && this.#unbuiltByType.get(each.type) !== null && this.#newSignatures(each).length > 0,
     )
   }
 

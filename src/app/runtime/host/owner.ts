@@ -304,33 +304,38 @@ export class ShardOwner implements LocalHost, ShardHost {
   /** Claims the shard if it is assigned to this host and has work due soon. Also detects that a claim has been lost. */
   async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
     const { type, number: index } = slot.key
-    const owned = slot.shard?.phase === 'owned' ? slot.shard : null
+    const ownedBeforeRead = slot.shard?.phase === 'owned' ? slot.shard : null
     const record = await read
-    const isMine = () => this.router.hostOf(type, index) === this
-    // Drivers have work even without calls or timers: a consumer's always, and the others' once they have entities.
+    const isAssignedHere = () => this.router.hostOf(type, index) === this
     const { category } = slot.definition
+    const claimIfAssigned = () => {
+      if (isAssignedHere()) this.#ensureClaimed(slot)
+    }
     // Built-in entities have work even without calls or timers. A consumer always has. A limiter's shard has once it
     // has been claimed before, and a workflow's shard once its record counts runs.
-    const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
+    const hasDriverWork = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
     // `failures` counts entities that cannot make progress: this host may have the code that fixes them, and finds out
     // by trying. `frozenRuns` is left by a restore, and has to be cleaned up by an owner.
     const hasWork =
-      isDriven || record?.failures !== undefined || record?.frozenRuns !== undefined || this.#hasIndexWork(slot, record)
-    if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
+      hasDriverWork ||
+      record?.failures !== undefined ||
+      record?.frozenRuns !== undefined ||
+      this.#hasIndexWork(slot, record)
+    if (hasWork && slot.shard === null) return claimIfAssigned()
     if (record === undefined) return
     this.router.raiseMinVersion(type, index, record.schemaVersion)
     const { shard } = slot
     if (shard !== null) {
       if (record.claimId === shard.fence.claimId) return
       // If the claim was not yet committed when the read began, the record may just predate it. Check again later.
-      if (shard === owned) shard.end(new FencedError(record))
+      if (shard === ownedBeforeRead) shard.end(new FencedError(record))
       return void this.#unchecked.add(slot)
     }
-    if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
+    if (!isAssignedHere() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     // Claim the shard if at least one timer or message is due soon, or else if it has expired data to clean up.
-    for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
+    for await (const _ of scanTimerIndex(this, slot.key, 1)) return claimIfAssigned()
     if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
-      return void (isMine() && this.#ensureClaimed(slot))
+      return claimIfAssigned()
     slot.idleAtSequence = record.sequence
   }
 }

@@ -78,7 +78,7 @@ export async function registerEntityType(
   const source = isConsumer(definition) && { source: await registerEntityType(ports, app, definition.source) }
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
-  const isNewer =
+  const replacesRow =
     stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
   let hosted = requireLiveMigrations(definition, liveMigrations)
@@ -87,9 +87,9 @@ export async function registerEntityType(
   if (salt) hosted = withSalt(hosted, salt)
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
-  if (!isNewer && !hasNewMigration) return hosted
+  if (!replacesRow && !hasNewMigration) return hosted
   const row: EntityTypeRow = {
-    ...(isNewer ? current : stored),
+    ...(replacesRow ? current : stored),
     ...(backfills && { backfills }),
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),

@@ -123,8 +123,8 @@ export class InboundConnections {
       if (guard === undefined) this.#serve(request, minVersion, respond)
       else guard.authorizeAndServe(request, minVersion, respond, this.#serve)
     } else if (envelope[0] === 'worker') {
-      const [, requestId, order] = envelope
-      this.#host.worker.serve(channel, order, (reply) =>
+      const [, requestId, request] = envelope
+      this.#host.worker.serve(channel, request, (reply) =>
         channel.sendCausally(['reply', requestId, reply], replyBytes(reply)),
       )
     } else if (envelope[0] === 'release') {

@@ -128,9 +128,9 @@ export class Router {
     if (definition === undefined) return respond(unavailable('the host is starting or stopping'))
     const shard = shardNumber(id, definition.shards)
     this.raiseMinVersion(type, shard, schemaVersion)
-    const needed = this.minVersionOf(type, shard)
-    if (needed <= definition.schemaVersion) this.send(request, respond)
-    else respond({ ...unavailable(`the host runs an older version of ${type}`), schemaVersion: needed })
+    const minVersion = this.minVersionOf(type, shard)
+    if (minVersion <= definition.schemaVersion) this.send(request, respond)
+    else respond({ ...unavailable(`the host runs an older version of ${type}`), schemaVersion: minVersion })
   }
 
   /** Returns the best reachable host for a shard, or null if there is none. */
@@ -144,14 +144,15 @@ export class Router {
 
   /** Returns the live hosts that can serve a shard, best first, including unreachable ones. */
   ranking(type: string, shard: number): (HostLink | LocalHost)[] {
-    const needed = this.minVersionOf(type, shard)
+    const minVersion = this.minVersionOf(type, shard)
     const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
       return this.directory.hosts
         .get(name)
-        ?.entityTypes.some((hosted) => hosted.type === type && hosted.schemaVersion >= needed)
+        ?.entityTypes.some((hosted) => hosted.type === type && hosted.schemaVersion >= minVersion)
     })
     const local = this.#local
-    if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= needed) hosts.push([local.name, local])
+    if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= minVersion)
+      hosts.push([local.name, local])
     const weight = (name: string) => hash(`${name}/${type}/${shard}`)
     // Draining hosts, which are about to stop, come last. Within a tier the highest weight wins, and names break ties.
     const tier = (host: HostLink | LocalHost) => Number(host instanceof HostLink ? host.isDraining : this.#isDraining)

@@ -71,8 +71,8 @@ export class WatchedPage {
     const firstRead = this.#readsStarted + 1
     const rules: PollRules = {
       // Returns whether the watcher can be answered. A watcher whose cursor does not name this feed is new.
-      prepare: (feed, [, name]) => {
-        if (name !== feed.name && this.#readsFinished < firstRead) {
+      prepare: (feed, [, watchedFeed]) => {
+        if (watchedFeed !== feed.name && this.#readsFinished < firstRead) {
           if (this.#readsStarted < firstRead) void this.refresh()
           return false
         }
@@ -151,7 +151,9 @@ export class WatchedPage {
     }
     // Unless we have stopped the watch ourselves, both a change and an error make the page stale. After an error, the
     // next read shows whether the store is available.
-    const onEnd = () => signal.aborted || this.invalidate()
+    const onEnd = () => {
+      if (!signal.aborted) this.invalidate()
+    }
     void firstChangeIn(batches).then(onEnd, onEnd)
   }
 

@@ -33,13 +33,13 @@ export async function deleteConsumer(db: Holdfast, app: string, name: string, no
   if (stored?.value.category !== 'consumer') return purgeDeletedConsumer(db, app, name)
   await expectNotHosted(db, app, name, nowMs)
   await expectNotDeployed(db, app, name)
-  const isDone = await tryBatch(db, [
+  const markerVersion = await tryBatch(db, [
     { check: key, ifVersion: stored.version },
     { delete: key },
     { put: keys.deletedConsumer(app, name), value: stored.value, codec: 'msgpack' },
     registryChange(app),
   ])
-  if (isDone === null) return deleteConsumer(db, app, name, nowMs)
+  if (markerVersion === null) return deleteConsumer(db, app, name, nowMs)
   await purgeDeletedConsumer(db, app, name)
   return true
 }
@@ -49,17 +49,17 @@ export async function purgeDeletedConsumer(db: Holdfast, app: string, name: stri
   const key = keys.deletedConsumer(app, name)
   const marker = await db.getEntry<EntityTypeRow>(key)
   if (marker === undefined) return false
-  const isCurrent = { check: key, ifVersion: marker.version }
+  const markerUnchanged = { check: key, ifVersion: marker.version }
   const { shards, source } = marker.value
   for (const shard of shardsOf({ app, type: name, shards })) {
-    for (let attempt = 1; !(await tryPurge(db, shard, isCurrent)); attempt++) {
+    for (let attempt = 1; !(await tryPurge(db, shard, markerUnchanged)); attempt++) {
       // Someone else has finished, and the rows may belong to a new consumer by now.
       if ((await db.getEntry(key))?.version !== marker.version) return true
       if (attempt === ATTEMPTS_MAX) throw stillWritten(app, name)
     }
-    await tryBatch(db, [isCurrent, { delete: keys.origin(shard, source!, shards) }])
+    await tryBatch(db, [markerUnchanged, { delete: keys.origin(shard, source!, shards) }])
   }
-  await tryBatch(db, [isCurrent, { delete: key }])
+  await tryBatch(db, [markerUnchanged, { delete: key }])
   return true
 }
 
@@ -105,7 +105,7 @@ async function expectNotDeployed(db: Holdfast, app: string, name: string): Promi
  * of the same name continue the revisions. Message ids contain the revision, so receivers would otherwise take the new
  * consumer's messages for duplicates.
  */
-async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation): Promise<boolean> {
+async function tryPurge(db: Holdfast, shard: ShardKey, markerUnchanged: BatchOperation): Promise<boolean> {
   const recordKey = keys.shardRecord(shard)
   const found = await db.getEntry<ShardRecord>(recordKey)
   if (found === undefined) return true
@@ -129,7 +129,7 @@ async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation
     start: [...recordKey, null],
     end: keys.shardRecord({ app: shard.app, type: shard.type, number: shard.number + 1 }),
   }
-  let version = await commit(found.version, [isCurrent])
+  let version = await commit(found.version, [markerUnchanged])
   while (version !== null) {
     const page: RowKey[] = []
     for await (const { key } of db.scan({ ...span, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)

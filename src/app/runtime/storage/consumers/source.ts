@@ -94,25 +94,25 @@ export class SourceReader {
   }
 
   async *#readCommits(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
-    let tracked = null as ChangeTracker | null
+    let previousTracker = null as ChangeTracker | null
     for (let from = this.#watchCursor; ; from = null) {
       if (from === null) {
         // Clear the stored cursor first. A watch cannot resume from a mid-scan position, and after a restart another
         // replica might still accept the old cursor.
         yield [{ watchCursor: null }]
-        const start: string = tracked?.cursor ?? (await newWatchCursor(this.#ports.db, this.#shards))
-        tracked = yield* this.#catchUpAll(start, tracked, signal)
+        const start: string = previousTracker?.cursor ?? (await newWatchCursor(this.#ports.db, this.#shards))
+        previousTracker = yield* this.#catchUpAll(start, previousTracker, signal)
         from = start
         yield [{ watchCursor: from }]
       }
       try {
         for await (const { changes, cursor } of this.#watch(from, signal)) {
           yield [...this.#itemsOf(changes), { watchCursor: cursor }]
-          if (changes.length > 0 && tracked !== null && this.#hasPassed(tracked)) tracked = null
+          if (changes.length > 0 && previousTracker !== null && this.#hasPassed(previousTracker)) previousTracker = null
         }
       } catch (error) {
         if (!(error instanceof HoldfastError && CURSOR_EXPIRED_CODES.includes(error.code))) throw error
-        if (error.code !== 'COMPACTED') tracked = null
+        if (error.code !== 'COMPACTED') previousTracker = null
       }
     }
   }
@@ -127,12 +127,12 @@ export class SourceReader {
   }
 
   /**
-   * Scans all shards, so that a watch from the cursor `from` misses nothing. With `tracked` from a previous scan, it
+   * Scans all shards, so that a watch from the cursor `from` misses nothing. Given the tracker of a previous scan, it
    * reads only the entities listed there. Returns the tracker of this scan, or null if that never got beyond `from`.
    */
   async *#catchUpAll(
     from: string,
-    tracked: ChangeTracker | null,
+    previousTracker: ChangeTracker | null,
     signal: AbortSignal,
   ): AsyncGenerator<SourceItem[], ChangeTracker | null> {
     const tracker = new ChangeTracker(from, (stop) => this.#watch(from, stop), signal)
@@ -142,8 +142,8 @@ export class SourceReader {
         (a, b) => this.#positionOf(a.number).after - this.#positionOf(b.number).after,
       )
       for (const shard of oldestFirst) {
-        const changed = tracked?.shards.get(shard.number)
-        if (tracked === null || changed !== undefined) yield* this.#catchUp(shard, changed)
+        const changed = previousTracker?.shards.get(shard.number)
+        if (previousTracker === null || changed !== undefined) yield* this.#catchUp(shard, changed)
       }
     } finally {
       tracker.stop()
@@ -156,17 +156,17 @@ export class SourceReader {
     const rows = changes.flatMap((change) => {
       const key = change.key as RowKey
       // The shard record is written in every batch of commits. The empty id sorts it after them.
-      const name = key.length === 1 ? { id: '', revision: 0 } : commitAt(key)
-      return change.deleted || name === null ? [] : [{ ...change, name, shard: shardOfRow(key).number }]
+      const commitId = key.length === 1 ? { id: '', revision: 0 } : commitAt(key)
+      return change.deleted || commitId === null ? [] : [{ ...change, commitId, shard: shardOfRow(key).number }]
     })
-    rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
-    for (const { shard, name, version, value } of rows) {
-      if (isConsumed(this.#positionOf(shard), name, version)) continue
-      if (name.id === '')
+    rows.sort((a, b) => a.version - b.version || compareCommits(a.commitId, b.commitId))
+    for (const { shard, commitId, version, value } of rows) {
+      if (isConsumed(this.#positionOf(shard), commitId, version)) continue
+      if (commitId.id === '')
         yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
       // Several commits share the version of their batch, and the consumer may stop between them. So the position says
       // that everything before this version is consumed, and this version only up to this commit.
-      else yield this.#commitItem(shard, { ...name, bytes: value }, version - 1, { upTo: version })
+      else yield this.#commitItem(shard, { ...commitId, bytes: value }, version - 1, { upTo: version })
     }
   }
 
@@ -207,9 +207,9 @@ export class SourceReader {
       hasMore = false
       const page = { ...span, end, limit: PAGE_ROWS, reverse: true, raw: true }
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
-        const name = commitAt(key as RowKey)
-        if (name !== null && version <= bound.upTo && !isConsumed(start, name, version))
-          items.push(this.#commitItem(shard.number, { ...name, bytes: value }, start.after, bound))
+        const commitId = commitAt(key as RowKey)
+        if (commitId !== null && version <= bound.upTo && !isConsumed(start, commitId, version))
+          items.push(this.#commitItem(shard.number, { ...commitId, bytes: value }, start.after, bound))
         end = key as RowKey
         bytes += value.length
         rows++
@@ -234,9 +234,9 @@ export class SourceReader {
     return isDelivered ? { ...item, commit } : { ...item, changesStatus: true }
   }
 
-  #advanceTo(shard: number, cursor: ShardPosition): SourceItem {
-    this.#positions[shard] = cursor
-    return { position: [shard, cursor] }
+  #advanceTo(shard: number, position: ShardPosition): SourceItem {
+    this.#positions[shard] = position
+    return { position: [shard, position] }
   }
 
   #positionOf(shard: number): ShardPosition {

@@ -91,12 +91,12 @@ export async function withDeliveredSteps(
   const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
   for (const { outcome, shown } of await readLastTurns(db, key, run)) {
     if (outcome === undefined) continue
-    const held = run.nodes[outcome.node]
+    const inState = run.nodes[outcome.node]
     // The turn describes the step if the state no longer has it, or only points to the turn with `outcomeEntry`.
     // Otherwise the state describes it, and the turn adds its value, provided that the outcome still counts as
     // delivered.
-    const isInJournal = held === undefined || held.outcomeEntry !== undefined
-    if (!isInJournal && held.delivery !== 'delivered') continue
+    const isInJournal = inState === undefined || inState.outcomeEntry !== undefined
+    if (!isInJournal && inState.delivery !== 'delivered') continue
     const node = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
     steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
   }

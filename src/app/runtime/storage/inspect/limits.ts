@@ -64,19 +64,19 @@ async function statusOf(
   key: EntityKey,
   { settings, holders, queue }: LimiterState,
 ): Promise<LimitStatus> {
-  const first = queue.front.slice(0, WAITERS_LISTED)
+  const listed = queue.front.slice(0, WAITERS_LISTED)
   let waiting = queue.front.length
   // `overflowFrom` is a lower bound of the positions in the overflow, or null if that is empty.
   for await (const waiter of queue.overflowFrom === null ? [] : overflowOf(db, key, { from: queue.overflowFrom })) {
     waiting++
-    if (first.length < WAITERS_LISTED) first.push(waiter)
+    if (listed.length < WAITERS_LISTED) listed.push(waiter)
   }
   return {
     ...parseLimiterId(key.id),
     ...settings,
     holders: [...holders].map(([name, { since }]) => ({ run: runOf(name), since })),
     waiting,
-    next: first.map(({ name, since, position }) => ({ run: runOf(name), since, priority: position[0] })),
+    next: listed.map(({ name, since, position }) => ({ run: runOf(name), since, priority: position[0] })),
   }
 }
 

@@ -28,8 +28,8 @@ export async function* listWaitingMessages(
 ): AsyncGenerator<WaitingMessage> {
   const { app, type, shards } = stored
   const senders = id === undefined ? possibleSenders(db, stored) : [id]
-  for await (const each of senders)
-    yield* await readWaitingMessages(db, { shard: { app, type, number: shardNumber(each, shards) }, id: each })
+  for await (const sender of senders)
+    yield* await readWaitingMessages(db, { shard: { app, type, number: shardNumber(sender, shards) }, id: sender })
 }
 
 /**

@@ -120,21 +120,21 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
   const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
   expectRunFormat(key, tail?.snapshot.schemaVersion)
   const entries: StoredHistoryEvent[] = []
-  // Replay the commits: `historyOf` applies each to `folded.state`, and returns its events. A snapshot is used only to
-  // bridge a gap, which exists if retention has already deleted the start of the log.
-  let folded = { n: 0, state: {} as RunEntityState }
+  // Replay the commits: `historyOf` applies each to `replayed.state`, and returns its events. A snapshot is used only
+  // to bridge a gap, which exists if retention has already deleted the start of the log.
+  let replayed = { revision: 0, state: {} as RunEntityState }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
-    if (rowType === 'snapshot' && revision > folded.n + 1)
-      folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
-    if (rowType === 'commit' && revision === folded.n + 1) {
-      folded.n = revision
+    if (rowType === 'snapshot' && revision > replayed.revision + 1)
+      replayed = { revision, state: decode<Snapshot>(bytes).state as RunEntityState }
+    if (rowType === 'commit' && revision === replayed.revision + 1) {
+      replayed.revision = revision
       const commit = decodeCommit(bytes)
       if (replacesRun(commit)) entries.length = 0
-      entries.push(...historyOf(folded.state, revision, commit))
+      entries.push(...historyOf(replayed.state, revision, commit))
     }
   }
-  if (folded.n === 0) throw runNotFound(key.id)
-  const journal = { run: key, startedAt: folded.state.run?.startedAt ?? 0 }
+  if (replayed.revision === 0) throw runNotFound(key.id)
+  const journal = { run: key, startedAt: replayed.state.run?.startedAt ?? 0 }
   const events: HistoryEvent[] = []
   for (let at = 0; at < entries.length; at += SCAN_CONCURRENCY) {
     const page = entries.slice(at, at + SCAN_CONCURRENCY)
@@ -220,26 +220,24 @@ export async function* searchRuns(
     .flatMap((record) => index.buffered(record))
     .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
   // The sources whose next run has to be fetched before the newest candidate can be chosen.
-  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
-    const present = statuses.filter((status) => records[shard.number]?.counts?.[status])
-    return present.map((status) => index.newestFirst(shard, { status, sinceMs, before: last }))
+  const sourcesToAdvance: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
+    const usedStatuses = statuses.filter((status) => records[shard.number]?.counts?.[status])
+    return usedStatuses.map((status) => index.newestFirst(shard, { status, sinceMs, before: last }))
   })
-  unread.push(buffered.sort((a, b) => compareRuns(b, a)).values())
+  sourcesToAdvance.push(buffered.sort((a, b) => compareRuns(b, a)).values())
   /** The next run of each source, oldest first. */
-  const candidates: { run: RunSummary; source: (typeof unread)[number] }[] = []
-  const advance = async (source: (typeof unread)[number]) => {
+  const candidates: { run: RunSummary; source: (typeof sourcesToAdvance)[number] }[] = []
+  const advance = async (source: (typeof sourcesToAdvance)[number]) => {
     const { value: run, done } = await source.next()
-    if (!done)
-      candidates.splice(candidates.findLastIndex((candidate) => compareRuns(candidate.run, run) < 0) + 1, 0, {
-        run,
-        source,
-      })
+    if (done) return
+    const lastOlder = candidates.findLastIndex((candidate) => compareRuns(candidate.run, run) < 0)
+    candidates.splice(lastOlder + 1, 0, { run, source })
   }
   for (let remaining = limit; remaining > 0; ) {
-    while (unread.length > 0) await Promise.all(unread.splice(-SCAN_CONCURRENCY).map(advance))
+    while (sourcesToAdvance.length > 0) await Promise.all(sourcesToAdvance.splice(-SCAN_CONCURRENCY).map(advance))
     const candidate = candidates.pop()
     if (candidate === undefined) return
-    unread.push(candidate.source)
+    sourcesToAdvance.push(candidate.source)
     // Skip a run that was found twice, or a buffered one that is newer than the filter allows.
     if (compareRuns(candidate.run, last) >= 0) continue
     last = candidate.run

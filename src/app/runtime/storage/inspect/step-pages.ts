@@ -51,8 +51,8 @@ export async function readStepPage(
   for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
     const { node: number, step: name, value } = outcome!
     // The state's description of a step is preferred, unless the step only points to its turn in the journal.
-    const isHeld = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
-    const step = isHeld ? inState.get(number)! : shownStepOf(name, shown!)
+    const isDescribedByState = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
+    const step = isDescribedByState ? inState.get(number)! : shownStepOf(name, shown!)
     steps.set(number, value === undefined ? step : { ...step, value })
   }
   return { steps: shownNumbers.map((number) => steps.get(number)!), from, to, total: numbers.length }
