@@ -72,7 +72,8 @@ function closeIfBodyStalls(request: IncomingMessage, response: ServerResponse, {
     bytesRead = socket.bytesRead
     creditMs = Math.min(stallMs, creditMs - intervalMs + earnedMs)
     if (creditMs > 0) return
-    // The response object belongs to the handler. It has no socket while an earlier response is being sent.
+    // The handler may still use the response object, so write the 408 straight to the socket. Skip it if it would land
+    // inside a response: this one, or an earlier one, during which `response.socket` is null.
     if (response.socket !== null && !response.headersSent)
       socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n\r\n')
     socket.destroy()

@@ -1,9 +1,11 @@
 /**
- * Runs user code in a real process. The *watchdog*, a thread that kills the process if user code blocks it, is told
- * what is running, and an unhandled rejection is traced to the code that caused it.
+ * Runs user code in a real process, and keeps track of which code is running, so that failures can be blamed on it.
+ * This serves two purposes. It informs the *watchdog*, a thread that kills the process if user code blocks it. It also
+ * traces an unhandled rejection, or an exit of the process, to the code that caused it.
  *
- * There are two kinds of user code. An entity's code is synchronous. A *handler*, such as a task, a consumer or an HTTP
- * hook, may be asynchronous, and is recognized by the `HandlerScope` in its async context.
+ * There are two kinds of user code. An entity's code is synchronous, and goes through `runEntity`. Tasks, consumers and
+ * HTTP hooks may be asynchronous, and go through `runHandler`. Both kinds run with a `HandlerScope` in their async
+ * context, which names the code and receives its unhandled rejections.
  */
 import { realClock } from '../../client/real-ports.js'
 import type { Logger } from '../../common/base/ports.js'
@@ -27,10 +29,13 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly timeLimit: TimeLimit | undefined
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
+  /** The pipe to the *runner*, the parent process that starts and restarts a deployed host. Undefined without one. */
   readonly #runnerFd: number | undefined
+  /** The scopes that were passed to `runHandler`. */
   readonly #scopes = new WeakSet<HandlerScope>()
   /**
-   * Removes the listener for rejections. It is null only before the first use, so a closed instance adds no listener.
+   * Removes the listener for rejections. `#listen` adds the listeners only while this is null. `close` sets it to a
+   * function that does nothing, so that code which runs after `close` does not add them again.
    */
   #stopContaining: (() => void) | null = null
 
@@ -86,6 +91,7 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly #onExit = (code: number): void => {
     const scope = this.#currentScope()
     if (scope === undefined) return
+    // If the code was working on one task or HTTP request, the runner blames that input, and not the deployed release.
     reportInput(this.#runnerFd, handlesOneInput(scope))
     this.#logger.log('error', `${scope.description} ended the process with exit code ${code}`)
   }

@@ -1,13 +1,14 @@
 /**
- * The state of a consumer partition, which reads a contiguous slice of its source's shards.
+ * The state of one partition of a consumer. A *consumer* passes the commits of all entities of one type, its *source*,
+ * to a handler. It is divided into *partitions*, each of which reads a contiguous slice of the source's shards.
  *
- * Each partition is a built-in entity, alone in its own shard, whose state is its offset. The new offset and the
- * handler's rows and messages are therefore written in one fenced commit, which makes them exactly-once.
+ * Each partition is a built-in entity, alone in its own shard, whose state has its *offset*: how far it has read. The
+ * new offset and the handler's rows and messages are therefore written in one fenced commit, which makes them
+ * exactly-once.
  *
- * A *consumer* passes the commits of all entities of one type, its *source*, to a handler. A commit that the handler
- * keeps failing on is *dead-lettered*: copied to a row and retried later, while the later commits of its entity queue
- * behind it. A commit is *missed* if it was deleted before the consumer read it. A *version* is the store's timestamp
- * of a write, and a *revision* is the number of a commit in its entity's log.
+ * A commit that the handler keeps failing on is *dead-lettered*: copied to a row and retried later, while the later
+ * commits of its entity queue behind it. A commit is *missed* if it was deleted before the consumer read it. A
+ * *version* is the store's timestamp of a write, and a *revision* is the number of a commit in its entity's log.
  */
 import { expectArgument } from '../../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
@@ -35,19 +36,22 @@ export interface ShardPosition {
   /** All commits up to and including this version are consumed. */
   readonly after: number
   /**
-   * Set if a scan is partly consumed. A scan reads the commits with versions above `after` and up to `upTo`. It returns
-   * them in the order of `compareCommits`, not by version, so its progress is the `id` and `revision` of the last
-   * consumed commit. `changesUpTo` is what `changes` will be at the end of the scan, if that is known.
+   * Set if a scan is partly consumed. A scan reads all commits whose versions are above `after` and at most `upTo`.
+   *
+   * The scan is ordered by entity (see `compareCommits`), so a version cannot say how far it has got. Instead, `id` and
+   * `revision` name the last commit that was consumed.
+   *
+   * `changesUpTo`, if known, is the shard's count of changes (see below) at the version `upTo`.
    */
   readonly partial?: CommitId & { readonly upTo: number; readonly changesUpTo?: number }
   /**
-   * The number of consumed *changes*: the commits that the source shard counts for its consumers, such as those with
-   * events. The lag is the shard's count minus this one.
+   * The number of consumed *changes*: commits that have events, or that replace the state. The source shard counts its
+   * changes too, and the consumer's lag is the difference between the two counts.
    */
   readonly changes: number
   /**
-   * Set while a consumer with `from: 'state'` reads the states that it starts from. The entities with higher ids are
-   * still to come.
+   * A consumer with `from: 'state'` first reads the current state of each entity. Unlike a scan of commits, that goes
+   * by ascending id. This field is set meanwhile, and the entities whose ids are above it are still to come.
    */
   readonly initialAfterId?: string
 }
@@ -74,13 +78,16 @@ export interface PartitionState {
   missed: number
   /**
    * Calls of the handler that never returned, and so may have crashed their hosts. `CrashGuard` uses them to find the
-   * commit that is to blame. `id` is the source entity of a single commit, or null for a larger batch. `hosts` have
-   * made the call, the last one `at` that time, and `size` is its number of commits.
+   * commit that is to blame. There is at most one record for each `id`.
    */
   unfinished: {
+    /** The source entity, if the call had a single commit. Null for a larger batch. */
     readonly id: string | null
+    /** The hosts that have attempted the call. */
     readonly hosts: readonly string[]
+    /** The time of the latest attempt. */
     readonly at: number
+    /** The number of commits in the call. */
     readonly size: number
   }[]
 }
@@ -132,10 +139,11 @@ const events = {
 
 export type PartitionContext = Context<PartitionState, typeof events>
 
-/** The repairs of `ConsumerHandle`, as they reach one partition. */
+/** The commands with which an operator repairs a consumer. `ConsumerHandle` sends them to the partitions. */
 export const partitionCommands = defineCommands({
   retry: command<NoFields>({}),
   acknowledgeMissed: command<NoFields>({}),
+  // The numbers are the positions of the fields in the list of arguments.
   skip: command<CommitId>({ id: 0, revision: 1 }),
 })
 
@@ -176,7 +184,10 @@ export function partitionOf(shard: number, { shards, partitions }: { shards: num
   return Math.floor((shard * partitions) / shards)
 }
 
-/** Orders commits as a reverse scan returns them: by descending entity id, and oldest first within an entity. */
+/**
+ * Orders commits by descending entity id, and oldest first within an entity. A log is stored newest first, under the
+ * keys `[shard, id, -revision]`. So a consumer scans in reverse to get the oldest first, which also reverses the ids.
+ */
 export function compareCommits(a: CommitId, b: CommitId): number {
   return compareIds(b.id, a.id) || a.revision - b.revision
 }

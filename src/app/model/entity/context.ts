@@ -1,3 +1,13 @@
+/**
+ * The `ctx` that an entity's handlers receive.
+ *
+ * A *step* is one state transition of an entity, such as one call of a command. (It is not a workflow's step.) While
+ * the handler runs, its effects are collected in a *draft*. The draft holds the *commit*, which is the step's record in
+ * the entity's log, and any other rows to write with it. A commit's *cause* says why the step was taken.
+ *
+ * Messages wait in the entity's *outbox* until they are *settled*, which means delivered or given up.
+ */
+
 import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/arguments.js'
 import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
@@ -15,7 +25,7 @@ import { presentAfter } from './presence.js'
 import { type EntityKey, entityName, type MessageContent, type PendingMessage, type RowWrite } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
-/** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
+/** What the context needs from its entity. `nextRevision` is the revision that the current commit will get. */
 interface ContextEntity {
   readonly definition: EntityDefinition
   readonly limits: AppLimits
@@ -28,13 +38,16 @@ interface ContextEntity {
   changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
-/** What the handlers of built-in types can do besides using their `Context`. */
+/**
+ * The privileged interface for the handlers of built-in types, such as workflow runs. Besides sending messages, it lets
+ * them measure the outbox, write rows, and see the entity's key and definition.
+ */
 export interface Sender {
   /** The entity's `type/id`. */
   readonly name: string
   /** The revision of the current step's commit. */
   readonly revision: number
-  /** The size of the undelivered messages, including those of the current step. */
+  /** The size of the undelivered messages, including the current step's messages. */
   readonly outboxBytes: number
   /** The size of the current step's messages. */
   readonly commitBytes: number
@@ -68,15 +81,20 @@ export class HandlerContext {
   readonly #entity: ContextEntity
   readonly #draft: StepDraft
   readonly #execution: Execution
-  /** Null if the handler gets the state itself. */
+  /** Wraps `ctx.state` so that the handler cannot change it. Null if this type's handlers get the state unwrapped. */
   readonly #access: ReadOnlyAccess | null
+  /**
+   * Identifies this call of the handler. Objects that it puts into events or messages are recorded under this owner.
+   * That detects an object which different calls share and change, and which could leak data between them.
+   */
   readonly #owner: Owner
   #present: ReadonlySet<string> | null = null
   #hasReturned = false
   #reducerError: HoldfastError | null = null
 
   /**
-   * Runs a handler and returns its result. If this throws and the commit has events, the state may have been modified.
+   * Runs a handler and returns its result. If this throws and the commit has events, their reducers may already have
+   * changed the state. The caller must then undo those changes, or load the state again.
    */
   static run(
     entity: ContextEntity,
@@ -86,6 +104,7 @@ export class HandlerContext {
   ): unknown {
     const ctx = new HandlerContext(entity, draft, owner)
     try {
+      // 'it' is the subject of the error message. The caller puts the handler's name in front.
       const result = expectSynchronous(
         'it',
         ctx.#execution.run(() => handler(ctx)),
@@ -135,6 +154,8 @@ export class HandlerContext {
     const entity = this.#entity
     const commit = this.#currentCommit()
     const { messageBytes, queues } = entity.pending
+    // If this step settles a message, that message is still in the outbox, but leaves it with this commit. So the sizes
+    // below are what is pending, minus that message, plus what this step has sent so far.
     const settled = entity.pending.settledBy(commit.cause)
     const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
     const sender = {
@@ -172,6 +193,7 @@ export class HandlerContext {
     const { definition, limits } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
     expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
+    // `copy` is a function. Each call of it returns a copy of the checked data.
     const copy = this.#execution.acceptEvent(data, limits, this.#owner)
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
@@ -249,7 +271,10 @@ export function receiverOf(receiver: unknown, id: string, extra: readonly unknow
   return definition
 }
 
-/** Calls a reducer, and throws if it is asynchronous or returns a new state. */
+/**
+ * Calls a reducer, and throws if it is asynchronous or returns a new state. The errors call the reducer "it", because
+ * the caller puts its name in front.
+ */
 export function runReducer(reducer: Handler, state: object, data: unknown): void {
   const result = expectSynchronous('it', reducer(state, data))
   if (isNewState(result, state)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)

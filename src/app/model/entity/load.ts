@@ -1,4 +1,13 @@
-/** Computes an entity's state: the initial one, or the one at the end of a log, in the version of the running code. */
+/**
+ * Computes an entity's state: the initial one, or the one at the end of a log, in the version of the running code.
+ *
+ * A log's *tail* is its latest snapshot and the commits after it. A commit with events has one of two forms. Usually it
+ * has *deltas*, which record how the reducers changed the state, and can be applied without running any user code.
+ * Without deltas, as for the built-in types, its events must be passed to the reducers again.
+ *
+ * A *migration* is the user's function that converts a state to the next schema version. A *backfill* needs no such
+ * function: it gives fields that were added to `initialState` their initial values, in a state that lacks them.
+ */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { needsReducers, type StoredEvent } from './commit.js'
 import { runReducer } from './context.js'
@@ -14,7 +23,7 @@ import { decode, encode, encodeStrictly, expectSynchronous } from './values.js'
 
 export interface LoadedState {
   readonly state: EntityState
-  /** Whether the next step must write a snapshot, because its deltas would not apply to the stored state. */
+  /** Whether the entity's next commit must write a snapshot, because its deltas would not apply to the stored state. */
   readonly needsSnapshot: boolean
 }
 
@@ -29,8 +38,11 @@ export function loadState(
   cost: ReducerCost,
 ): LoadedState {
   const { schemaVersion } = definition
+  // Older code must not load an existing entity that newer code has written. `createdRevision` is null if the entity
+  // does not exist at the snapshot.
   if (snapshot.createdRevision !== null && snapshot.schemaVersion > schemaVersion)
     throw invalidArgument('its stored version', snapshot.schemaVersion, `${schemaVersion}`)
+  // A snapshot without a state stands for the initial state, which is always of the current version.
   const hasState = snapshot.state !== null
   const storedVersion = hasState ? snapshot.schemaVersion : schemaVersion
   let value = snapshot.state ?? initialStateOf(definition, id)
@@ -43,14 +55,20 @@ export function loadState(
       for (const event of commit.events ?? [])
         executionOf(definition).reduce(value as object, cost, reducerFor(definition, event))
     }
-    // Deltas apply to the version that the snapshot has, because the commit that raises it always has a snapshot.
+    // Deltas need no migration first, because they are always of the snapshot's version. A commit that raises the
+    // version writes a new snapshot, and so starts a new tail. That includes the first commit after a migration for the
+    // reducers above (see `needsSnapshot`).
     for (const delta of commit.deltas ?? []) value = applyDelta(value, decode(delta), cost)
   }
   const wasMigratedForReducers = version !== storedVersion
 
+  // Keep the state from before the migration. Snapshots store it until a handler has succeeded, so that a bad deploy
+  // can be rolled back. `slice` copies the bytes out of the encoder's larger buffer.
   const unmigrated = version < schemaVersion ? { schemaVersion: version, encoded: encode(value).slice() } : null
   value = migrate(definition, value, version)
 
+  // `backfilled` counts the backfills that the stored state has had. It describes the state as it was loaded, and so
+  // does not include the ones that are applied here.
   const backfilled = hasState ? (snapshot.backfilled ?? 0) : 0
   const dueBackfills = hasState ? (definition.backfills?.slice(backfilled) ?? []) : []
   if (dueBackfills.length > 0) applyBackfills(value, initialStateOf(definition, id), dueBackfills)

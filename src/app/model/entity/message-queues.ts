@@ -1,6 +1,9 @@
 import type { PendingMessage } from './rows.js'
 
-/** A receiver may fill a fifth of what all receivers of its type may fill together. */
+/**
+ * A weight, and not a cap on the number of receivers. The backlog for one receiver may be a fifth as large as the
+ * backlog for all receivers of its type together.
+ */
 const RECEIVERS_PER_TYPE = 5
 
 /** The undelivered messages for one receiver, in the order in which they were sent. */

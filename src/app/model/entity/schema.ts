@@ -30,7 +30,7 @@ export function validateArguments(name: string, schemas: readonly Schema[] | und
   return schemas.map((schema, at) => validate(`argument ${at + 1} of ${name}`, schema, args[at]))
 }
 
-/** Validates the option `schemas` or `live.schemas`. `names` are those of the commands and views that it may describe. */
+/** Validates the option `schemas` or `live.schemas`. `names` lists the commands and views that it may describe. */
 export function schemaMap(
   option: string,
   schemas: object | undefined,
@@ -39,10 +39,12 @@ export function schemaMap(
   const entries = Object.entries(schemas ?? {}) as [string, Schema[]][]
   for (const [name, list] of entries) {
     if (!names.includes(name)) throw invalidArgument(`a key of ${option}`, name, 'the name of a command or view')
-    // The schemas of a command must not open the parameters of a view to clients.
+    // Clients may pass arguments only where there are schemas. If a command and a view shared a name, the command's
+    // schemas would let clients pass arguments to the view too.
     if (names.indexOf(name) !== names.lastIndexOf(name))
       throw invalidArgument(`a key of ${option}`, name, 'a name that is not both a command and a view: rename one')
     if (!Array.isArray(list)) throw invalidArgument(`${option}.${name}`, list, 'an array with one schema per argument')
+    // `expectSchema` accepts undefined as "no schema". Here each item must be a schema, so undefined becomes null.
     for (const [at, schema] of list.entries()) expectSchema(`${option}.${name}[${at}]`, schema ?? null)
   }
   return new Map(entries)

@@ -19,9 +19,14 @@ const KEY_SEPARATOR = ':'
 
 /** The timer behind `expireAfter`. See expiry.ts. */
 export const EXPIRY_TIMER = ':expiry'
-/** The name under which backpressure treats the tick as a timer. It is never stored. */
+/**
+ * Backpressure postpones an entity's timers by name while its outbox is too full. This name lets it do the same for the
+ * *tick*, the periodic handler of an entity's live state. It is never stored.
+ */
 export const TICK_TIMER = ':tick'
-/** The name under which backpressure treats the presence handlers as a timer. It is never stored. */
+/**
+ * Like `TICK_TIMER`, but for `onConnect` and `onDisconnect`, which run when watchers come and go. It is never stored.
+ */
 export const PRESENCE_TIMER = ':presence'
 
 /** Splits a name such as `hold:42` at its first colon. The key is empty if there is no colon. */
@@ -89,7 +94,7 @@ export class TimerSet implements Iterable<Timer> {
     return this.#byName.values()
   }
 
-  /** Returns the timers that handlers have set, which leaves out the expiry timer. */
+  /** Lists the timers that were set by handlers, which are all but the expiry timer. This changes nothing. */
   setByHandlers(): Timer[] {
     return [...this].filter(({ name }) => name !== EXPIRY_TIMER)
   }

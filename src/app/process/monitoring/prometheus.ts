@@ -1,3 +1,5 @@
+/** Exports a host's metrics to Prometheus. A *gauge* is computed at each scrape, from memory or from the store. */
+
 import { Counter, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
 import type { Clock } from '../../../common/base/ports.js'
 import type { GaugeSource, HostMetrics, MemoryGauge, Sample, StoredGauge } from '../../runtime/base/metrics.js'
@@ -5,7 +7,10 @@ import type { GaugeSource, HostMetrics, MemoryGauge, Sample, StoredGauge } from 
 const PREFIX = 'holdfast_host_'
 /** Scrapes within this time share one read of the store. */
 const CACHED_MS = 10_000
-/** A scrape waits this long for the store. It must succeed during an outage, within Prometheus's timeout of 10 s. */
+/**
+ * A scrape waits this long for the store. Even if the store is down, the scrape must end within Prometheus's timeout of
+ * 10 s.
+ */
 const STORE_WAIT_MS = 5_000
 
 const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [help: string, label?: string]>> = {
@@ -15,6 +20,7 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   entities: ['Entities and runs in memory', 'type'],
   outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],
   failing_timers: ['Timers that wait for a retry because their handler has failed', 'type'],
+  // *Live state* is the part of an entity that changes in memory, without commits. A *tick* updates it periodically.
   ticking_entities: ['Entities whose live state is ticking', 'type'],
   pending_bytes: ['Size of unanswered requests and uncommitted rows'],
   watchers: ['Long polls that wait for an update or a result'],

@@ -40,6 +40,7 @@ export class HostGauges implements GaugeSource {
     for (const [task, { concurrency, running }] of Object.entries(worker.taskStats)) {
       yield ['task_slots', concurrency, task]
       yield ['tasks_running', running, task]
+      // Samples with the same name and label are added up. This zero makes the gauge appear for an empty queue too.
       yield ['tasks_queued', 0, task]
     }
     for (const [task, count] of Object.entries(dispatcher.queued)) yield ['tasks_queued', count, task]
@@ -58,9 +59,9 @@ export class HostGauges implements GaugeSource {
         const reads = shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(shard))
         samples.push(...(await Promise.all(reads)).flat())
       }
-      // Only a consumer has a `source`, the entity type whose events it reads. One host reports for the whole consumer:
-      // that of its shard 0. Lag matters most when no host runs the consumer, so the host of the source's shard 0
-      // reports it then.
+      // Only a consumer has a `source`, the entity type whose events it reads. The host of the consumer's shard 0
+      // reports for the whole consumer. If no host runs the consumer, its lag matters most. Then the host of the
+      // source's shard 0 reports it.
       if (row.source === undefined || (router.hostOf(type, 0) ?? router.hostOf(row.source, 0)) !== owner) continue
       const { lag, missed, deadLetters } = await readConsumer(ports.db, stored)
       samples.push(

@@ -5,12 +5,14 @@
  * - Anything but an array is the new value.
  * - `['=', array]` is a new value that is an array.
  * - `[position, edit, …]` edits some parts.
- * - `['r', pieces, position, edit, …]` first rearranges the parts. Two numbers in `pieces` copy a run of old parts
- *   (position and count), and an array holds new ones, which are `[key, value]` for a map or object.
+ * - `['r', pieces, position, edit, …]` first rearranges the parts. `pieces` says how to build the new sequence. A pair
+ *   of numbers (position and count) copies old parts. An array inserts new parts, which are `[key, value]` for a map or
+ *   object. For example, the pieces `[1, 2, ['x']]` turn `['a', 'b', 'c']` into `['b', 'c', 'x']`.
  * - `['s', start, deleteCount, inserted, …]` splices a string or bytes, in order.
  */
 import { containerLike, keysOf, partsOf } from './read-only.js'
 
+/** A value that is edited by splicing: a string of code units, or an array of bytes. */
 type Units = string | Uint8Array
 
 interface Contents {

@@ -3,8 +3,8 @@
  * all, results and failures that the function has yet to receive are *spilled*: moved from the state, whose size is
  * limited, to rows of their own.
  *
- * The effects also write the rows of transaction steps, put new warnings into the history, and start the next *round*
- * of a function that has continued as new.
+ * The effects also write *intent rows*: a step of `ctx.transaction` can commit only while its intent row exists. They
+ * put new warnings into the history, and start the next *round* of a function that has continued as new.
  */
 
 import { HandlerContext } from '../../entity/context.js'
@@ -28,7 +28,10 @@ const READY_BYTES_MAX = 64 * 1024
 /** One commit spills at most this many failures, so that it stays small. Later commits move the rest. */
 const SPILLED_FAILURES_MAX = 100
 
-/** `wasFinished` says that the run had ended before this handler, and so has already reported its unread signals. */
+/**
+ * Adds all these effects to the commit of the handler that has just run. A run that ends reports its unread signals
+ * once. `wasFinished` says that it had ended before this handler, and so has already reported them.
+ */
 export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinished: boolean): void {
   const state = run.function
   syncIntents(ctx, run)
@@ -53,6 +56,7 @@ function spillValues(ctx: RunContext, run: FunctionRun): void {
   for (const number of run.function.ready.toReversed()) {
     const node = nodeAt(run, number)
     if (!holdsValue(node) || hasCompensation(node)) continue
+    // A result row holds an array with one item, which is the value.
     writeResultRow(ctx, run, node, encode([node.value]))
     ctx.emit('spilled', { node: number })
     if (!isFull()) return
@@ -81,9 +85,10 @@ function isRoundOver(run: FunctionRun): boolean {
  * graph, the round keeps the old version.
  */
 function startNextRound(ctx: RunContext, run: RunState): void {
+  // A workflow function is defined as a durable task. Any other definition is a graph.
   const { definition } = HandlerContext.senderOf(ctx)
   const code =
-    // A durable task is a workflow function.
+    // The first branch takes the host's version, and the second keeps the run's.
     isTask(definition) && definition.isDurable
       ? { version: definition.workflowVersion!, target: definition.id }
       : { version: run.version, target: functionNodeOf(run).spec.target }

@@ -12,15 +12,19 @@ import type { SizedValue } from '../state/node.js'
 import type { Ending } from '../state/run.js'
 
 /**
- * A step that a turn asks for. If it is a compensation, `spec.compensates` is the index of the step that it undoes,
- * among the steps of the same turn.
+ * A step that the function has requested in this turn. A *compensation* undoes another step. It is registered in the
+ * same turn as that step, although it runs later, if at all. Its `spec.compensates` is that step's index in
+ * `TurnActions.steps`.
  */
 export interface NewStep {
   readonly name: string
   readonly spec: NodeSpec
   /** What the step counts toward the run's size limit. */
   readonly bytes: number
-  /** The hash from which the step's idempotency key derives. A wait has none. */
+  /**
+   * A hash that identifies the step by its purpose, usually its name and arguments. The step's idempotency key is
+   * derived from this hash. A wait has none.
+   */
   readonly cause?: string
   /** A hash of the step's arguments, which a replay compares with the one in the journal. */
   readonly hash?: string
@@ -34,10 +38,12 @@ export interface ClosedWait {
   readonly status: 'triggered' | 'cancelled'
 }
 
+/** A value that the function has exposed with `ctx.publish`, so that callers can read it while the run goes on. */
 export interface PublishedValue extends SizedValue {
   readonly name: string
 }
 
+/** The reply to an *update*, which is a signal whose sender waits for the result of its handler. */
 export interface UpdateAnswer {
   readonly update: string
   /** An encoded `Outcome`. */
@@ -53,7 +59,7 @@ export interface TurnActions {
   cancels?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
-  /** The updates whose handlers have thrown, by the names of the steps that received them. */
+  /** Each update arrives as the outcome of a step that waits for it. These steps' update handlers have thrown. */
   rejects?: string[]
   published?: PublishedValue[]
   warnings?: string[]

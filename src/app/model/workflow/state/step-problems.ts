@@ -12,6 +12,7 @@ import { isRefused, runsOnWorker } from './status.js'
 export function problemOf(node: ActionNode): string | undefined {
   if (node.hasNoWorker) return noWorkerMessage(node)
   if (runsOnWorker(node) && node.overdueOn !== undefined) return overdueMessage(node, node.overdueOn)
+  // A 'children' step starts child runs. It is *refused* if no host has the versions that its next child requires.
   if (node.kind === 'children' && isRefused(node)) return refusalMessage(node)
   const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
   return node.error ?? (node.hasLateResult && late)
@@ -29,8 +30,10 @@ function overdueMessage({ name }: ActionNode, host: string): string {
 }
 
 export function noWorkerMessage({ spec }: ActionNode): string {
-  // Only the task that runs a version of a workflow function has a label that differs from its id.
+  // Each version of a workflow function is registered as a task with a generated id, which `taskLabel` turns into
+  // readable text. An ordinary task's label is its id. So a label that differs from the id means a function.
   const isWorkflowFunction = taskLabel(spec.target) !== spec.target
+  // A host "lists" a version by passing it to `createApp`.
   if (isWorkflowFunction)
     return `no host has the ${taskLabel(spec.target)}; the run continues once a host lists this version of it`
   if (spec.type !== 'task')

@@ -16,6 +16,8 @@ import type { DeliveredCommit, EncodedCommit } from '../../storage/consumers/ite
 export function decodeBatch(shard: Shard, commits: readonly EncodedCommit[]): object[] {
   const { withState } = shard.definition as ConsumerDefinition
   return commits.map((commit) => {
+    // `restored` marks a commit with which an operator has put back an earlier state. `initial` marks a made-up commit,
+    // which delivers the state that an entity had when the consumer started.
     const { timeMs, events = [], deleted, restored, initial } = decode<DeliveredCommit>(commit.bytes)
     const common = {
       id: commit.id,
@@ -34,6 +36,7 @@ function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs:
   const { ports, router } = shard.host
   const { source } = shard.definition as ConsumerDefinition
   const entity = sourceEntity(shard.key.app, source, id)
+  // No state was stored with this commit. That is reported like history that has been deleted, or *trimmed*.
   if (state === undefined)
     throw trimmedError(entity, revision, 'it was dead-lettered before the consumer had withState, so skip it')
   const snapshot = decode<Snapshot>(state)

@@ -5,8 +5,14 @@
  * - A *job* is one attempt of a task at a worker, which sends *reports* back. A workflow function runs as a job too,
  *   and reports its *turns*: in each, it has received the outcome of one step, and has run until it had to wait.
  * - A host can lose a shard without noticing. To *confirm* ownership is to have the store check that it has not.
- * - To *prepare* a task is to load its run and confirm ownership, which `maybeJob` cannot wait for.
+ * - To *prepare* a task is to load its run and confirm ownership. Both take time, and `maybeJob` is synchronous.
  * - To *reconcile* is to ask a worker which jobs it already has, and to *adopt* those that are still needed.
+ *
+ * A host's *claim* is one period during which it owns the shard.
+ *
+ * "Step" has two meanings. A *workflow step* is a unit of work in a run, and the code calls it a `node`. An *entity
+ *   step* (`Step`, `activation.step`) is one state transition of the run, which becomes one commit. An *inline step* is
+ *   a workflow step whose body runs inside the function's own job, as with `ctx.step`.
  */
 import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
@@ -95,7 +101,8 @@ import { RunWaiters } from './waiters.js'
 const CONFIRMATION_AGE_MS_MAX = 500
 /**
  * The age limit for a task that has been prepared, and then waits for a worker's slot. `sweep` confirms ownership more
- * often than this. With the shorter limit, such a task could need another confirmation each time that a slot is free.
+ * often than this. With the shorter limit, the confirmation could expire during each wait for a slot. The task would
+ * then be prepared again and again, and might never be dispatched.
  */
 const PREPARED_CONFIRMATION_AGE_MS_MAX = 5_000
 const LOAD_CONCURRENCY = 8
@@ -111,6 +118,7 @@ const NONE: readonly never[] = []
  * failover does not start those jobs again.
  */
 export class RunsDriver implements ShardDriver<Activation>, TaskSource {
+  /** Runs limit the size of their own outboxes, so the owner's backpressure leaves them alone. */
   readonly pacesMessages = true
   readonly #shard: Shard
   readonly #dispatcher: Dispatcher
@@ -120,7 +128,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   readonly #values: ShardValues
   readonly #transactions: TransactionResolver
   readonly #deadlocks: DeadlockDetector
-  /** The outstanding tasks, by run id and step number. */
+  /** The outstanding tasks, by run id and by the number of their workflow step. */
   readonly #tasksByRun = new Map<string, Map<number, QueuedTask>>()
   #reconciled: Promise<unknown> = Promise.resolve()
   /** The latest monotonic time at which this host is known to have owned the shard. */
@@ -173,6 +181,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
     if (run?.function !== undefined) this.#transactions.onChange(activation, run)
     if (isFunctionRun(run) && step !== 'loaded') this.#onFunctionChange(activation, run, step)
+    // The new tasks are sorted by number, and a workflow function has the lowest. So only `first` can be the function.
     const [first] = created
     if (run === undefined || first === undefined) return
     if (step === 'loaded') {
@@ -188,9 +197,9 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
       // A task is enqueued once this commit is durable. A function can start earlier, because it has no effects until
       // its first report is committed. If it runs on this host, that report even joins the same write to the store.
       //
-      // But if the function then kills this host, nothing has been stored, and it would kill each next owner too. So a
-      // run that an earlier owner may have seen (an *inherited* one) waits for the commit, and its attempts are
-      // counted.
+      // But if the function then kills this host, nothing has been stored, and it would kill each next owner too. So an
+      // *inherited* run waits for the commit, and its attempts are counted. A run is inherited if it was started before
+      // this host's claim, or has had a call that an earlier owner may have run too.
       const isFunction = isFunctionNode(run, { number: first.jobId.node })
       const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run.startedAt)
       const startsEarly = isFunction && !isInherited
@@ -207,7 +216,13 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#outputs.beforeCommit(activation, step)
   }
 
-  /** Handles a caller's wait for a result or for output, or a worker's report. */
+  /**
+   * Handles a caller's wait for a result or for output, or a worker's report.
+   *
+   * A job's report usually has its outcome, and ends it. But a *notice*, such as progress, does not end the job. A
+   * *late* outcome comes from a job that has already been aborted. A report is *superseded* if the job has moved to
+   * other workers, which happens when the reporting worker was presumed lost.
+   */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result')
       return this.#waiters.serve(activation, request, this.#values.withChunk(activation, request.offset, respond))
@@ -219,8 +234,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (this.#values.maybeStoreResult(activation, report, respond)) return
     const queued = this.#tasksByRun.get(request.id)?.get(report.jobId.node)
     if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
-    // Several workers can have copies of one job, if one was presumed lost. A report is *superseded* if the job is now
-    // only at other workers. A *late* outcome is from a job that was aborted, and a *notice* does not end its job.
+    // `others` are the workers that have the job, apart from the reporter. If they are all of its workers, the report
+    // is superseded. So is a *stray* report: one about an inline step, from a host that no longer runs the function.
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
@@ -228,8 +243,9 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
       (others.length > 0 && others.length === queued?.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
-      // The job has ended at this worker, which so needs no abort. If the task stays open, because its output is
-      // incomplete, it is queued again when the worker drops the job.
+      // The job has ended at this worker, so take the worker off the list, or it would be sent an abort. The run may
+      // still keep the task open, if it has not stored all the output that the job wrote. The task is then queued again
+      // when the worker drops the job.
       if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') queued.workers = others
       if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
         return respond(unavailable('the run cannot commit the report now'))
@@ -246,11 +262,17 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))
   }
 
+  /** Returns a retryable failure if a call comes too early: before its run has started, or while the run is ending. */
   deferralOf(machine: EntityMachine, call: Call): Failure | null {
     const nowMs = this.#shard.nowMs()
     return earlyCallFailure(machine, call, nowMs) ?? endingRunFailure(machine, call, nowMs)
   }
 
+  /**
+   * Returns true if the calls must wait for a read, after which `resume` is called. One such read is for large values
+   * in their arguments. The other is needed after a restore from a backup, which *freezes* a copy of the shard's counts
+   * of erased runs. It finds out whether a run with this id has been erased since then.
+   */
   maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
     return maybeReadErasedSinceFreeze(activation, calls, resume) || this.#values.maybeHold(activation, calls, resume)
   }
@@ -263,14 +285,14 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return unexpectedRunOutcome({ id: machine.key.id, expectedRun }, (machine.state as RunEntityState).run)
   }
 
-  /** Returns what a run that this call may start derives its idempotency keys from. */
+  /** Returns the seed for idempotency keys, in case this call starts a run. */
   dataForCall(activation: Activation): CauseSeed {
     return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedRunCountsFor(activation) }
   }
 
   /**
-   * Returns the arguments in which the retry of a call must agree with the original. For a start, those are the input
-   * and the signal. The HTTP server adds the other options, such as labels, and may choose different ones for a retry.
+   * Returns the arguments that a retry of a call must repeat exactly. For a start, those are the input and the signal.
+   * The HTTP server adds the other options, such as labels, and may choose different ones for a retry.
    */
   essentialArguments({ name, caller }: Call, values: readonly unknown[]): readonly unknown[] {
     if (name !== 'start' || caller !== INTERNAL_CALLER) return values
@@ -282,7 +304,10 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return isDeliveredWhilePaused(machine, messages, this.#shard.host.router.directory.entityTypes)
   }
 
-  /** A run with no task to execute has finished, or may wait for months. */
+  /**
+   * Whether the run can be evicted early. That is so if it has no task to execute, because it has then finished, or may
+   * wait for months. Only a run with such a task has a `busyKey`, which is its key in the shard's index of busy runs.
+   */
   isDormant({ listing }: EntityMachine): boolean {
     return listing?.busyKey === null
   }
@@ -291,7 +316,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return { workflow: this.#shard.definition.type, runId }
   }
 
-  /** Makes a run stuck if the message of one of its steps has found no host for too long. */
+  /** Makes a run stuck if the message of one of its workflow steps has found no host for too long. */
   onUndelivered(activation: Activation, message: PendingMessage, { code, message: reason }: Failure): void {
     const { limits } = this.#shard.host.ports
     if (code === 'OVERLOADED' || !limits.exceeds('noWorkerMs', this.#shard.nowMs() - message.issuedAt)) return
@@ -323,6 +348,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#withRun(queued, (activation) => {
       const before = guardedRunOf(activation)
       if (isWaiting(queued)) this.#recordReassignment(activation, queued)
+      // If that entity step has failed, the run may have been unloaded. The earlier state will do then, because the
+      // inputs of an open task never change.
       const run = activation.machine === null ? before : guardedRunOf(activation)
       this.#afterConfirmation(() =>
         done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)),
@@ -335,6 +362,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#withRun(queued, (activation) => {
       if (!isWaiting(queued) || queued.hasNoWorker) return
       queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node, queued))
+      // This is for later: the run records the reason when a worker appears and the task is dispatched.
       queued.reassignReason = 'a worker for the task is available again'
     })
   }
@@ -377,19 +405,24 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     })
   }
 
-  /** Commits the report of a function's job, and replies with the job's next work. */
+  /**
+   * Commits the report of a function's job, and replies with the job's next work. If another job has replaced the
+   * reporting one, its results are recorded as superseded (the `true` below), so that only its successes count.
+   */
   #serveFunction(activation: Activation, report: FunctionReport, respond: Respond): void {
     const run = runOf(activation)
     const queued = this.#functionTaskOf(activation.key.id)
     const workers = queued?.workers ?? NONE
     const others = workers.filter(({ name }) => name !== report.host)
     // A report is 'fenced' if its job may not append to the journal. Then only the results of its inline steps count.
-    // The claim, which identifies this period of ownership, is passed only if the job is known to be at the reporter.
+    // If `others` is shorter than `workers`, this host knows that the reporter has the job. Only then is the claim
+    // passed.
     const kind = classifyReport(run, report, others.length < workers.length ? this.#shard.fence.claimId : null)
     let refusal: string | undefined
     let isRecorded = true
     if (kind === 'new' && !isPoll(asFunctionRun(run), report)) {
-      // Hide the reporter during the step, so that `onChange` neither wakes nor aborts it. The reply tells it all that.
+      // Hide the reporter during the entity step, so that `onChange` neither wakes nor aborts it. The reply will tell
+      // it whether to go on.
       if (queued !== undefined) queued.workers = others
       isRecorded = activation.step((ctx: RunContext) => {
         refusal = recordFunctionReport(ctx, report)
@@ -454,10 +487,10 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     queued.hasNoWorker = false
   }
 
-  /** Closes, creates and cancels the tasks of the steps that have changed. Returns the new ones. */
+  /** Closes, creates and cancels the tasks of the workflow steps that have changed. Returns the new ones, by number. */
   #syncTasks(id: string, run: RunState | undefined, isLoaded: boolean): QueuedTask[] {
     const tasks = this.#tasksByRun.get(id) ?? new Map<number, QueuedTask>()
-    // If the run's index does not know which steps have changed, look at all of them.
+    // If the run's index does not know which workflow steps have changed, look at all of them.
     const changed =
       (run && indexOf(run).takeChanges()) ?? new Set([...tasks.keys(), ...Object.keys(run?.nodes ?? {}).map(Number)])
     const created: QueuedTask[] = []
@@ -509,6 +542,9 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   /**
    * Builds the job for a worker. An open task's inputs never change, so they are durable if the commit that made it
    * ready is.
+   *
+   * A *suspect* is a task that was lost with its host so often that it may be causing the crashes. A worker runs it
+   * alone, or beside other suspects if `mayJoinSuspects` is set.
    */
   #jobOf(run: RunState, queued: QueuedTask): Job {
     const { id, task, jobId } = queued
@@ -596,10 +632,15 @@ function fairnessKeyOf({ name, args }: Call): string {
   }
 }
 
+/**
+ * Like `runOf`, for a run that must exist. Reading the state may decode it, and so runs under the entity's guard, which
+ * attributes a hang or crash to this entity.
+ */
 function guardedRunOf(activation: Activation): RunState {
   return activation.guard.run(() => runOf(activation)!)
 }
 
+/** Returns the state of a loaded run, or undefined if no run has been started under this id. */
 function runOf({ machine }: Activation): RunState | undefined {
   return (machine!.state as RunEntityState).run
 }

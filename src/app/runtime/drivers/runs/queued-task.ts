@@ -14,12 +14,17 @@ import type { Job, Respond, WorkerRequest } from '../../base/messages.js'
 export interface WorkerLink {
   readonly name: string
   readonly tasks: ReadonlySet<string>
+  /** Sends a request to the worker, and passes its reply to `respond`. */
   send(send: WorkerRequest, respond: Respond): void
 }
 
 /**
- * A task attempt that is queued or at a worker, as the run's owner tracks it. It holds no arguments, because it stays
- * in memory after its run is evicted.
+ * The owner's record of one attempt of a task. Despite its name, it lasts from when the attempt is ready until it ends.
+ * It holds no arguments, because it stays in memory after its run is evicted.
+ *
+ * While `isOpen`, an attempt is *at a worker* if `workers` is not empty. Otherwise it is *held back* if `holds` is
+ * above zero, or else it is *waiting* for a worker (see `isWaiting`). `isCancelled` can be set in any of these states.
+ * Once `isOpen` is false, the record is dead, and the queue skips it.
  */
 export interface QueuedTask {
   readonly source: TaskSource
@@ -27,13 +32,20 @@ export interface QueuedTask {
   readonly id: string
   readonly fairnessKey: string
   readonly priority: Priority
+  /** The id of the task's definition, which selects the handler at the worker. */
   readonly task: string
   readonly jobId: JobId
   /** False once the run no longer needs this attempt, or this host has lost the shard. */
   isOpen: boolean
-  /** Whether the task is in its queue, about to be enqueued, or waiting for `TaskSource.prepare`. */
+  /**
+   * Whether the attempt is already on its way to a worker, so that it must not be enqueued a second time. That is so
+   * while it is in its queue, but also just before it is enqueued, and while it waits for `TaskSource.prepare`.
+   */
   isQueued: boolean
-  /** How many reasons there are to hold the task back, each because a worker may be running it unnoticed. */
+  /**
+   * The number of unfinished checks of whether a worker is already running this attempt. A check starts when the run is
+   * loaded, or when a worker stops responding. The attempt is not dispatched until all have ended.
+   */
   holds: number
   /** Whether the run has recorded that no worker has this task. */
   hasNoWorker: boolean
@@ -45,7 +57,10 @@ export interface QueuedTask {
   wasLost: boolean
   /** Whether this host has sent the attempt to a worker, or an earlier owner may have. */
   mayHaveStarted: boolean
-  /** For a workflow function, the run's count of new work when its workers were last told. A change wakes them. */
+  /**
+   * Only for a workflow function. The run increments its own `wakeups` whenever it has new work for the function. This
+   * is the last value that the driver has seen. When the two differ, the driver wakes the function's workers.
+   */
   wakeups?: number
   /** The workers that currently have the job. */
   workers: readonly WorkerLink[]
@@ -63,7 +78,10 @@ export interface TaskSource {
   /** Ends a cancelled task, unless a worker may be running it. */
   endCancelled(queued: QueuedTask): void
   markNoWorker(queued: QueuedTask): void
-  /** Records a failed attempt if the task's job is among those that a watchdog has killed. Returns whether it is. */
+  /**
+   * `blocked` lists the jobs that blocked their host's event loop until its watchdog killed the host. If this task's
+   * job is one of them, records a failed attempt and returns true.
+   */
   failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean
   /** Asks a worker for its jobs of this shard, adopts those that are still needed, and aborts the rest. */
   reconcile(worker: WorkerLink): Promise<void>
@@ -81,6 +99,7 @@ export function newQueuedTask(
   node: WorkerNode,
 ): QueuedTask {
   const { fairnessKey, priority = PRIORITY_DEFAULT, startedAt } = run
+  // `jobNumber` counts the attempts of the workflow step. `execution` changes when an operator restarts that step.
   const { spec, number, jobNumber, execution, hasNoWorker } = node
   return {
     source,

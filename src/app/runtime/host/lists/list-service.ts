@@ -16,9 +16,9 @@ const STOPPING = unavailable('the host is stopping')
  * and a *page* is the result of one query. Watchers send long polls, and all who have the same query share one
  * `WatchedPage`.
  *
- * A page is sent as a *feed*, a named series of values, like a watched view of an entity. It counts toward the host's
- * memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and for a browser also its
- * user and network.
+ * A page is sent as a *feed*: a named series of values, in which each watcher has a position, its *cursor*. A page
+ * counts toward the host's memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and
+ * for a browser also its user and network.
  */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }
@@ -26,6 +26,7 @@ export class ListService {
   readonly #pages = new Map<string, { readonly page: WatchedPage; readonly payers: readonly Payer[] }>()
   /** The polls that have not been answered yet. */
   readonly #responders = new Set<Respond>()
+  /** How many feed names have been given out. It makes each name unique. */
   #feeds = 0
   #isClosed = false
 
@@ -36,6 +37,7 @@ export class ListService {
 
   serve(request: WatchRequest, respond: Respond): void {
     const { load, ports } = this.#host
+    // A page is one feed, so only one cursor matters. It also identifies the watcher, and thus the payers.
     const [first] = request.cursors
     if (first === undefined) return respond({ type: 'views', updates: [] })
     if (this.#isClosed) return respond(STOPPING)
@@ -62,6 +64,7 @@ export class ListService {
    */
   sweep(): void {
     const nowMs = this.#host.ports.clock.monotonicMs()
+    // The sweep of the watchers needs a counter for the bytes that they keep. The total is not used here.
     const retained = { bytes: 0 }
     for (const [key, { page, payers }] of this.#pages) {
       page.watchers.sweep(nowMs, retained)
