@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type App, check, consumer, entity, RejectedError } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
+import { readDueWork } from '../../../../src/app/runtime/storage/inspect/due-work.js'
 import { type SimulatedCluster, testEntity } from '../../../../src/testing/index.js'
 import { errorOf, scenario, take, upTo } from './fixtures.js'
 
@@ -160,6 +161,13 @@ describe('undelivered messages', () => {
       const room = app.entity(Room, 'a')
       await Promise.all([room.start('bomb'), room.post(1, ''), cluster.clock.sleep(400)])
       expect(await postsIn(app)).toEqual([1])
+    }))
+
+  it('count as due work, even from overflow rows', () =>
+    scenario({ modules: [Room], limits }, async ({ app, cluster }) => {
+      await app.entity(Room, 'a').post(1, TEXT)
+      const work = await readDueWork(cluster.db, 'test', 0)
+      expect(work).toContainEqual({ name: 'room', kind: 'messages', count: INBOXES.length, isPartial: false })
     }))
 
   it('are reported by check if their overflow row is missing', () =>

@@ -2,7 +2,7 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
 import { keys, parseTimerKey } from '../../../model/entity/rows.js'
-import { readTail } from '../../base/log.js'
+import { readEntity } from '../../base/log.js'
 import { readConsumer } from './consumers.js'
 import { COUNTED_ROWS_MAX, readEntityTypes, readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 import { readSchedules } from './schedules.js'
@@ -69,7 +69,7 @@ async function readTimersAndMessages(db: Holdfast, type: StoredEntityType, nowMs
       ids.push(parseTimerKey(key).id)
     isPartial ||= ids.length > limit
     for (const id of new Set(ids)) {
-      const { timers, messages, present } = PendingWork.after((await readTail(db, { shard, id })).tail)
+      const { timers, messages, present } = PendingWork.after((await readEntity(db, { shard, id })).tail)
       for (const { dueMs } of timers) counts[dueMs <= nowMs ? 'due timers' : 'later timers']++
       counts.messages += messages.size
       counts['present callers'] += present.size
