@@ -233,7 +233,7 @@ it.each<[string, unknown, unknown[]]>([
   ['consumer', consumer, ['a', { source: Cart }, ignore]],
   ['schedule', schedule, ['a', { cron: '0 0 * * *' }, greet]],
   ['limit', limit, ['a', { concurrency: 1 }]],
-  ['expose', expose, [Cart, { commands: ['add'] }]],
+  ['expose', expose, [Cart, { commands: ['echo'], authorize: 'everybody' }]],
   ['defineApp', defineApp, [{}]],
   ['table', table, ['a', { key: ['id'] }]],
   ['table', table(), ['a', { key: ['id'] }]],

@@ -34,8 +34,8 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (_, t
     expect([...imported].sort()).toEqual(Object.keys(used).sort())
 
     const { tsx: _tsx, ...tools } = DEV_DEPENDENCIES
-    // Next.js is too large for the checkout.
-    const { next: _next, ...installed } = dependencies
+    // Next.js and Better Auth are too large for the checkout.
+    const { next: _next, 'better-auth': _auth, ...installed } = dependencies
     const checkout = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).devDependencies
     expect({ ...checkout, holdfast: '1.2.3' }).toMatchObject({ ...installed, ...tools })
   })

@@ -83,3 +83,23 @@ describe('one step per line', () => {
     (text) => expect(check(text)).toEqual([]),
   )
 })
+
+/** The type argument of a read is a cast, and the stored form of a commit has no `cause`. */
+function uncheckedCommitReads({ path, tree }: SourceFile): string[] {
+  const found: string[] = []
+  visit(tree, (node) => {
+    if (!ts.isCallExpression(node) || node.typeArguments?.[0]?.getText(tree) !== 'Commit') return
+    found.push(`${path}:${lineOf(tree, node)}: use decodeCommit(bytes), or read a StoredCommit`)
+  })
+  return found
+}
+
+describe('a stored commit', () => {
+  it('is never read as a Commit without converting it', () => {
+    expect(readSources('src/app', 'src/platform', 'cli').flatMap(uncheckedCommitReads)).toEqual([])
+  })
+
+  it('is reported if it is', () => {
+    expect(uncheckedCommitReads(parseSource({ path: 'sample.ts', text: 'decode<Commit>(bytes)' }))).toHaveLength(1)
+  })
+})

@@ -407,7 +407,6 @@ const SERVER_PORTS: readonly string[] = [
   'src/client/credentials.ts',
   'src/client/index.ts',
   'src/client/init.ts',
-  'src/client/observers.ts',
   'src/client/real-ports.ts',
   'src/common/base/request-counter.ts',
   'src/common/base/shell.ts',
