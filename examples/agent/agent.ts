@@ -76,7 +76,7 @@ export const Conversation = entity(
     commands: {
       say(ctx, text: string) {
         if (ctx.state.runId) throw new RejectedError('BUSY')
-        ctx.emit('asked', { text, runId: `${ctx.id}/${ctx.state.asked}` })
+        ctx.emit('asked', { text, runId: ctx.scopedId(`turn-${ctx.state.asked}`) })
         const input = { user: ctx.id, messages: ctx.state.turns.flat() }
         ctx.send(turn, ctx.state.runId).start(input, { owner: ctx.id, fairnessKey: ctx.id.split('@')[1] })
         ctx.setTimer('verify', '30s')
@@ -93,7 +93,8 @@ export const Conversation = entity(
     },
     timers: {
       verify(ctx) {
-        ctx.send(verifyTurn, `${ctx.state.runId}/${ctx.nowMs}`).start(ctx.state.runId)
+        // A check is safe to repeat, so a time will do as its name. That of a payment must be the same after a restore.
+        ctx.send(verifyTurn, ctx.scopedId(`verify-${ctx.nowMs}`)).start(ctx.state.runId)
         ctx.setTimer('verify', '10m')
       },
     },

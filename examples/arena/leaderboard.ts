@@ -24,6 +24,8 @@ export const Player = entity(
     shards: 16,
   },
   {
+    // A player who has not finished a match has totals too.
+    createdBy: 'any',
     commands: {
       record(ctx, points: number, hasWon: boolean) {
         ctx.emit('played', { points, hasWon })

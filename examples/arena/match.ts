@@ -32,6 +32,7 @@ export const Match = entity(
     shards: 16,
   },
   {
+    createdBy: ['open'],
     commands: {
       open(ctx, players: string[]) {
         for (const name of players) ctx.emit('seated', { name, isBot: false })

@@ -74,6 +74,8 @@ export const Table = entity(
     shards: 32,
   },
   {
+    // Every id is a table, which is empty until somebody sits down.
+    createdBy: 'any',
     schemas: { bet: [z.int()] },
     commands: {
       sit(ctx, player: string, chips: number) {

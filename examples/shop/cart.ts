@@ -29,7 +29,7 @@ export const Cart = entity(
         if (lines.length === 0) throw new RejectedError('EMPTY_CART')
         // One commit empties the cart and starts the run, so a double click cannot order twice.
         ctx.emit('checkedOut')
-        const runId = `${ctx.id}/cart-${ctx.state.checkouts}`
+        const runId = ctx.scopedId(`cart-${ctx.state.checkouts}`)
         ctx
           .send(checkout, runId)
           .start({ customer: ctx.id, address, lines }, { owner: ctx.id, labels: { customer: ctx.id } })

@@ -40,6 +40,7 @@ export type {
   MemoryOptions,
   RebuildEntityOptions,
   WaitingMessage,
+  WatchedValue,
 } from './model/app-types.js'
 export { consumer } from './model/consumer/consumer.js'
 export type {
@@ -56,6 +57,7 @@ export type { EntityIndex, Indexed, IndexRow, IndexValues } from './model/entity
 export { RejectedError } from './model/entity/outcome.js'
 export type {
   Context,
+  Creation,
   Entity,
   EntityBehavior,
   EntityModel,

@@ -8,7 +8,7 @@ export class ClientError extends Error {
   override readonly name = 'ClientError'
   /** The app's own code if `isRejection` is set, and otherwise one of those in docs/reference/errors.md. */
   readonly code: string
-  /** Whether a command or view has thrown `RejectedError`, or a run is missing or has ended without a result. */
+  /** Whether a command or view has thrown `RejectedError`, an entity or run is missing, or a run has ended without a result. */
   readonly isRejection: boolean
   /** The details of a rejection, or `{ issues }` for a value that has failed its schema. */
   readonly details: unknown

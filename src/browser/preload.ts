@@ -98,5 +98,6 @@ async function get(url: URL, headers: [string, string][], signal: AbortSignal): 
   if (response.ok && json !== undefined) return json
   const error = json as WireError | undefined
   if (typeof error?.code !== 'string') throw unavailable(`answered with the status ${response.status} and no view`)
-  throw new ClientError({ ...error, details: fromJson(error.details), isRejection: response.status === REJECTED })
+  const isRejection = response.status === REJECTED || error.isRejection === true
+  throw new ClientError({ ...error, details: fromJson(error.details), isRejection })
 }

@@ -103,9 +103,9 @@ export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[
 
 /** What is known about a watched view. */
 export interface ViewState<Value> {
-  /** Undefined before the first value, after a final error, and while the view fails or the login is refused. */
+  /** Undefined before the first value, after a final error, and while the view fails, the entity is missing or the login is refused. */
   readonly value: Value | undefined
-  /** Why the watch has ended, or why its last attempt has failed. */
+  /** Why the watch has ended, or why its last attempt has failed. Its code is `NOT_FOUND` while the entity is missing. */
   readonly error: ClientError | undefined
   /** Whether the value is missing or may be outdated, for example while the client reconnects. */
   readonly isStale: boolean
@@ -137,6 +137,7 @@ export interface Preloaded<Value> {
 export interface RemoteWatchOptions {
   /**
    * Called when the watch fails. It resumes by itself after a transient error, a refused login, or an error of the view.
+   * After `NOT_FOUND`, it resumes when a command creates the entity.
    * @defaultValue `console.error`
    */
   readonly onError?: ((error: ClientError) => void) | undefined

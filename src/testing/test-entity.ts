@@ -219,7 +219,9 @@ class InMemoryEntity {
       // A host finds a deletion in its snapshot. Otherwise run the reducers again, as `rebuildEntity` would.
       const commits = step === null ? [] : [withoutDeltas(step.commit)]
       const loaded = step?.commit.deleted ? this.#machine : this.#load(commits)
-      if (!this.#machine.isStale) loaded.createdRevision = this.#machine.createdRevision
+      // A host finds these in the snapshot of a creation.
+      const { createdRevision, incarnations } = this.#machine
+      if (!this.#machine.isStale) Object.assign(loaded, { createdRevision, incarnations })
       encodeChecked('the state', { ...loaded.snapshot(), messages: [] }, appLimits)
       const stored = encode(loaded.snapshot())
       const difference = this.#machine.isStale ? null : findDifference(loaded.state, this.#machine.state)

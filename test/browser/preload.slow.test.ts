@@ -29,6 +29,7 @@ const Note = entity(
   },
   {
     schemas: { echo: [z.unknown()] },
+    createdBy: 'any',
     commands: { write: (ctx, author: string) => ctx.emit('written', author) },
     views: {
       echo: (_, value: unknown) => value,

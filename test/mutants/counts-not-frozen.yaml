@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/restored-keys/table
   title: a run in a shard in which 40 other runs have expired since
 edits:
-  - file: src/app/runtime/drivers/runs/erased-runs.ts
+  - file: src/app/runtime/owner/erasure/erased-ids.ts
     text: |-
       restoredAtMs + FROZEN_MS
     replacement: |-

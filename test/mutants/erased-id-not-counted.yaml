@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/workflows/restored-keys/table
   title: one id and input after its retention, and that of 0 other runs
 edits:
-  - file: src/app/runtime/drivers/runs/erased-runs.ts
+  - file: src/app/runtime/drivers/runs/erase-run.ts
     text: |-
-      if (generation === before.generation)
+      generation === counts.generation
     replacement: |-
-      if (generation > before.generation)
+      generation > counts.generation

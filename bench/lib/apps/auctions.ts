@@ -34,7 +34,7 @@ export const Auction = entity(
     events,
     indexes: { ending: { on: ['tenant', 'endsAt'], include: ['title', 'price'] } },
   },
-  { commands },
+  { createdBy: 'any', commands },
 )
 
 export function withoutIndex(type: string) {

@@ -24,6 +24,7 @@ export const Ticket = entity(
     events: { opened: (state, owner: string) => void Object.assign(state, { owner }) },
   },
   {
+    createdBy: 'any',
     schemas: { open: [z.string()] },
     commands: {
       open: (ctx, owner: string) => ctx.emit('opened', owner),

@@ -15,6 +15,7 @@ export const Ticket = entity(
     },
   },
   {
+    createdBy: ['open'],
     commands: {
       open: (ctx, tenant: string, title: string, dueAt: Date) => ctx.emit('opened', { tenant, title, dueAt }),
       follow: (ctx, user: string) => ctx.emit('watched', user),

@@ -20,16 +20,18 @@ export const Ticket = entity(
   'ticket',
   { initialState: () => ({ status: 'new' }), events: { moved: (state, status: string) => (state.status = status) } },
   {
+    createdBy: ['open'],
     commands: {
       open(ctx) {
         if (ctx.exists) throw new RejectedError('ALREADY_OPENED')
         ctx.emit('moved', 'open')
-        ctx.send(sla, ctx.id).start()
+        const slaId = ctx.scopedId('sla')
+        ctx.send(sla, slaId).start()
+        return slaId
       },
       answer(ctx) {
-        if (!ctx.exists) throw new RejectedError('NO_SUCH_TICKET')
         ctx.emit('moved', 'answered')
-        ctx.send(sla, ctx.id).signal('answered')
+        ctx.send(sla, ctx.scopedId('sla')).signal('answered')
       },
     },
     onRejected(_, message, error) {

@@ -49,6 +49,7 @@ export const Auction = entity(
     },
   },
   {
+    createdBy: ['open'],
     schemas: { open: [z.string().min(1).max(200), z.int().positive()], bid: [z.int().positive()] },
     commands: {
       open(ctx, title: string, durationMs: number) {
@@ -68,7 +69,9 @@ export const Auction = entity(
       close(ctx) {
         const best = ctx.state.bids.at(-1)
         ctx.emit('closed')
-        if (best) ctx.send(payment, ctx.id).start(best, { labels: { tenant: ctx.state.tenant, user: best.user } })
+        if (best === undefined) return
+        const labels = { tenant: ctx.state.tenant, user: best.user }
+        ctx.send(payment, ctx.scopedId('payment')).start(best, { labels })
       },
     },
   },

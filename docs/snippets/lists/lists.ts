@@ -17,12 +17,17 @@ export const failedPayments = (app: App, tenant: string) =>
 
 export async function eraseUser(app: App, user: string) {
   for await (const { id } of app.index(Auction, 'byBidder').scan({ prefix: [user] })) {
-    await app.entity(Auction, id).forget(user)
+    await app.entity(Auction, id).forget(user).catch(ignoreNotFound)
     await app.eraseHistory(Auction, id)
   }
   const payments = app.listRuns({ workflow: payment, labels: { user } })
   await payments.terminate()
   await payments.delete()
+}
+
+/** An auction that has been deleted since the scan still has a history to erase. */
+function ignoreNotFound(error: { code?: string }): void {
+  if (error.code !== 'NOT_FOUND') throw error
 }
 
 export default defineApp({

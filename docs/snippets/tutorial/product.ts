@@ -16,6 +16,7 @@ export const Product = entity(
     },
   },
   {
+    createdBy: ['restock'],
     commands: {
       restock(ctx, count: number) {
         if (!Number.isInteger(count) || count < 1) throw new RejectedError('INVALID_COUNT')
@@ -25,7 +26,7 @@ export const Product = entity(
       buy(ctx) {
         if (ctx.state.stock === 0) throw new RejectedError('SOLD_OUT')
         ctx.emit('sold')
-        const orderId = `${ctx.id}-${ctx.state.sales}`
+        const orderId = ctx.scopedId(`sale-${ctx.state.sales}`)
         ctx.send(order, orderId).start(ctx.id)
         return orderId
       },

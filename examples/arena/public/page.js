@@ -99,9 +99,12 @@ function row(name, value, { color = '', isBot = false } = {}) {
   return item
 }
 
-/** The client resumes watches by itself, and the login form answers a refusal. Only other errors need the player. */
+/**
+ * The client resumes watches by itself, and the login form answers a refusal. A match is not found for a moment,
+ * until the lobby's message has opened it. Only other errors need the player.
+ */
 function onError(error) {
-  if (!['UNAUTHENTICATED', 'UNAVAILABLE'].includes(error.code)) showError(error)
+  if (!['UNAUTHENTICATED', 'UNAVAILABLE', 'NOT_FOUND'].includes(error.code)) showError(error)
 }
 
 function showError({ message }) {

@@ -50,6 +50,7 @@ export const Auction = entity(
     },
   },
   {
+    createdBy: ['open'],
     schemas: {
       open: [z.string().trim().min(1).max(80), z.int().min(1).max(WEEK_SECONDS)],
       bid: [z.int().min(1).max(1_000_000)],
@@ -75,7 +76,7 @@ export const Auction = entity(
         if (status !== 'won' && status !== 'declined') throw new RejectedError('NOT_DUE', 'No payment is due.')
         // The event and the start of the run are one commit, so a double click cannot pay twice.
         ctx.emit('statusChanged', 'paying')
-        const run = ctx.send(payment, `${payments + 1}-${ctx.id}`)
+        const run = ctx.send(payment, ctx.scopedId(`payment-${payments + 1}`))
         run.start({ auction: ctx.id, card, price }, { labels: { tenant, user } })
       },
       settle: (ctx, status: 'paid' | 'declined') => ctx.emit('statusChanged', status),
@@ -86,7 +87,6 @@ export const Auction = entity(
     },
     views: {
       page({ title, status, endsAt, price, bids }) {
-        if (title === '') throw new RejectedError('NOT_FOUND')
         const latest = bids.slice(-8).map(({ user, dollars }) => ({ name: user && nameOf(user), dollars }))
         return { title, status, endsAt, price, leader: bids.at(-1)?.user ?? null, bids: latest.reverse() }
       },

@@ -10,7 +10,8 @@ export const eraseUser = workflow('erase-user', { retention: '1m' }, async (ctx,
     return ids
   })
   for (const id of auctions) {
-    await ctx.call(Auction, id).forget(user)
+    // An auction that has been deleted meanwhile still has a history to erase.
+    await ctx.call(Auction, id).forget(user).catch(ignoreNotFound)
     await ctx.step(`erase ${id}`, ({ app }) => app.eraseHistory(Auction, id))
   }
   // While a payment is under way, this step fails. A stuck one may take days, so the retries go on for weeks.
@@ -19,3 +20,7 @@ export const eraseUser = workflow('erase-user', { retention: '1m' }, async (ctx,
     app.listRuns({ workflow: payment, labels: { user } }).delete(),
   )
 })
+
+function ignoreNotFound(error: { code?: string }): void {
+  if (error.code !== 'NOT_FOUND') throw error
+}

@@ -38,6 +38,7 @@ function itemEntity(indexes: object) {
       },
     },
     {
+      createdBy: 'any',
       commands: {
         move: (ctx, to: Omit<Row, 'id'>) => ctx.emit('moved', to),
         remove: (ctx) => ctx.delete(),

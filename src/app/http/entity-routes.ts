@@ -5,6 +5,8 @@
  */
 import { valueToJson } from '../../client/data/value-json.js'
 import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
+import { requiresEntity } from '../model/entity/existence.js'
+import { MissingEntityError } from '../model/entity/outcome.js'
 import { sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { callerHandle, prepareCommand, prepareView } from './operations.js'
@@ -23,7 +25,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
       summary: `Call the command ${name}`,
       parameters: ['Idempotency-Key'],
       body: { arguments: definition.commandSchemas.get(name) ?? [] },
-      statuses: [200],
+      statuses: requiresEntity(definition, name) ? [200, 404] : [200],
     },
     serve: (context) => serveCommand(context, definition, name),
   })
@@ -36,7 +38,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
       operationId: `${type}.query.${name}`,
       summary: `Query or watch the view ${name}`,
       viewArguments: handlerOf(definition, 'views', name).schemas ?? [],
-      statuses: [200],
+      statuses: requiresEntity(definition) ? [200, 404] : [200],
       stream: 'view',
     },
     serve: (context) => serveView(context, definition, name),
@@ -65,8 +67,10 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
     exchange.admit()
     return exchange.sendJson(200, valueToJson(value))
   }
-  // Query first, so that an error gets its HTTP status.
-  await handle.query(...view)
+  // Query first, so that an error gets its HTTP status. After a 404 an EventSource would give up, and miss the creation.
+  await handle.query(...view).catch((error: unknown) => {
+    if (!(error instanceof MissingEntityError)) throw error
+  })
   // A stream that resumes ignores Last-Event-ID, because every watch starts with the current value. After a restore
   // from a backup, that id may even be a revision that the entity has not reached.
   const options = { view, signal: exchange.signal, visitor: exchange.ticket.visitor }

@@ -30,7 +30,7 @@ export async function notFound(): Promise<never> {
 
 export interface ErrorResponse {
   readonly status: number
-  readonly body: { code: string; message: string; mayHaveBeenApplied: boolean; details?: unknown }
+  readonly body: { code: string; message: string; mayHaveBeenApplied: boolean; details?: unknown; isRejection?: true }
 }
 
 const statuses: Partial<Record<ErrorCode, number>> = {
@@ -70,7 +70,9 @@ export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResp
   if (error instanceof RejectedError) {
     const details = error.details === undefined ? undefined : valueToJson(error.details)
     const mayHaveBeenApplied = 'mayHaveBeenApplied' in error && error.mayHaveBeenApplied === true
-    return { status: 409, body: { code, message, mayHaveBeenApplied, details } }
+    const body = { code, message, mayHaveBeenApplied, details }
+    // A route that does not exist has the status 404 too, so the body tells a missing entity or run from that.
+    return code === 'NOT_FOUND' ? { status: 404, body: { ...body, isRejection: true } } : { status: 409, body }
   }
   const details = error instanceof ValidationError ? { issues: error.issues } : undefined
   return { status: statusOf(error), body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied, details } }

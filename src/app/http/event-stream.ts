@@ -25,14 +25,17 @@ interface EventStream {
 }
 
 export interface ViewStream extends Omit<EventStream, 'texts'> {
-  readonly updates: AsyncIterable<{ revision: number; value: unknown }>
+  readonly updates: AsyncIterable<{ revision: number; value: unknown; notFound?: true | undefined }>
 }
 
 /** Streams view updates as server-sent events. A slow client skips values. */
 export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
   const format = createValueFormatter(exchange)
   async function* texts() {
-    for await (const { revision, value } of stream.updates) yield format(revision, value)
+    for await (const { revision, value, notFound } of stream.updates) {
+      // An EventSource ignores an event without data.
+      yield notFound ? `event: not-found\n${format(revision, null)}` : format(revision, value)
+    }
   }
   return sendEvents(exchange, { ...stream, texts: texts() })
 }

@@ -4,6 +4,7 @@ import { validate } from '../model/entity/schema.js'
 import type { Route, RouteDescription } from './route.js'
 
 const STRING = { type: 'string' }
+const BOOLEAN = { type: 'boolean' }
 const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
   'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
@@ -24,7 +25,7 @@ const PARAMETERS = {
 const ERROR = {
   type: 'object',
   required: ['code', 'message', 'mayHaveBeenApplied'],
-  properties: { code: STRING, message: STRING, mayHaveBeenApplied: { type: 'boolean' }, details: {} },
+  properties: { code: STRING, message: STRING, mayHaveBeenApplied: BOOLEAN, isRejection: BOOLEAN, details: {} },
 }
 
 /** The named schemas of a document. */
@@ -99,6 +100,7 @@ function describeArguments(schemas: Components, operationId: string, list: reado
 
 function describeResponses(schemas: Components, { operationId, statuses, output, stream }: RouteDescription) {
   const result = json(addSchema(schemas, operationId, output, 'output'))
+  const errorBody = json({ $ref: '#/components/schemas/Error' })
   const all = {
     200: {
       description: 'The result.',
@@ -106,8 +108,9 @@ function describeResponses(schemas: Components, { operationId, statuses, output,
     },
     202: { description: 'The run has no result yet.', content: json({ type: 'object', properties: { id: STRING } }) },
     204: { description: 'Done, or there is no value.' },
+    404: { description: 'The entity does not exist.', content: errorBody },
   }
-  const error = { description: 'An error.', content: json({ $ref: '#/components/schemas/Error' }) }
+  const error = { description: 'An error.', content: errorBody }
   return { ...Object.fromEntries(statuses.map((status) => [status, all[status]])), default: error }
 }
 

@@ -59,7 +59,7 @@ export interface RouteDescription {
     | { readonly value: Schema | undefined }
     | { readonly fields: Readonly<Record<string, Schema | undefined>> }
     | { readonly jsonSchema: object }
-  readonly statuses: readonly (200 | 202 | 204)[]
+  readonly statuses: readonly (200 | 202 | 204 | 404)[]
   readonly output?: Schema | undefined
   /** The response is a stream of server-sent events: of a value if the client asks for that, or of a run's output. */
   readonly stream?: 'view' | 'output'

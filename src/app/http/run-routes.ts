@@ -68,13 +68,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
       operationId: `${type}.${description.operationId}`,
       isClosed: choosesId === true && !hasChosenIds,
     },
-    serve: (context) =>
-      serve({ ...context, workflow, operations, priority, labels, reuseId }).catch((error: unknown) => {
-        // A rejection normally gets 409. A missing run gets 404 instead, unless the response has already started.
-        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
-          throw error
-        return context.exchange.sendJson(404, toErrorResponse(error).body)
-      }),
+    serve: (context) => serve({ ...context, workflow, operations, priority, labels, reuseId }),
   })
   return [
     ...operations.flatMap((name) => routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[name]))),

@@ -9,7 +9,7 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'
 import type { Indexed, IndexRow, IndexValues } from './entity/indexes/types.js'
-import type { Arguments, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
+import type { Arguments, Creation, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
 import type { IndexHandle } from './index-types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from './schedule/types.js'
 import type { WorkflowClient } from './workflow/api/run-types.js'
@@ -226,17 +226,25 @@ export interface EntityWatchOptions {
 export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[Name]>]
 
 /**
+ * What the watch of a view yields. If the option `createdBy` of the type, `By`, lists commands, an update can have
+ * `notFound` instead of a value: the entity does not exist at that revision.
+ */
+export type WatchedValue<Value, By = 'any'> = By extends readonly unknown[]
+  ? { revision: number; value: Value; notFound?: undefined } | { revision: number; value: undefined; notFound: true }
+  : { revision: number; value: Value }
+
+/**
  * The methods that every entity handle has. A revision is the number of a commit in the entity's log.
  */
-export interface HandleMethods<S, E, C, V> {
+export interface HandleMethods<S, E, C, V, By = 'any'> {
   /** Returns a handle whose commands and `perCaller` views see this name as `ctx.caller`. The name cannot contain `/`. */
-  as(caller: string): Handle<S, E, C, V>
+  as(caller: string): Handle<S, E, C, V, By>
   /** Returns a handle with these options changed. The original handle is not affected. */
-  withOptions(options: HandleOptions): Handle<S, E, C, V>
+  withOptions(options: HandleOptions): Handle<S, E, C, V, By>
   /**
    * Evaluates a view. By default the result is linearizable: it reflects every call that completed before the query.
    *
-   * @throws RejectedError if the view throws one.
+   * @throws RejectedError if the view throws one, or `NOT_FOUND` as the option `createdBy` of the type says.
    * @throws HoldfastError `INVALID_ARGUMENT` for an unknown view, or `SUSPENDED` if the entity is suspended.
    * @example
    * ```ts
@@ -247,6 +255,7 @@ export interface HandleMethods<S, E, C, V> {
   /**
    * Rebuilds the state at a revision, by default the latest, from the log. Revision 0 is the initial state.
    *
+   * @throws RejectedError `NOT_FOUND` if the type lists commands in `createdBy`, and the entity did not exist then.
    * @throws HoldfastError `COMPACTED` if the revision is no longer retained.
    */
   stateAt(revision?: number): Promise<{ revision: number; state: S }>
@@ -255,6 +264,8 @@ export interface HandleMethods<S, E, C, V> {
    * lags, or whose entity moves to another host, skips to the current value. If a deploy changes the view's value, the
    * last revision is yielded again with the new one. Values are frozen, and share their unchanged parts.
    *
+   * Where a query would get `NOT_FOUND`, the watch yields `notFound: true`, and continues once the entity is created.
+   *
    * @example
    * ```ts
    * for await (const { revision, value } of counter.watch({ view: ['count'] })) console.log(revision, value)
@@ -262,7 +273,7 @@ export interface HandleMethods<S, E, C, V> {
    */
   watch<Name extends keyof V & string>(
     options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
-  ): AsyncIterable<{ revision: number; value: Immutable<Result<V[Name]>> }>
+  ): AsyncIterable<WatchedValue<Immutable<Result<V[Name]>>, By>>
   /**
    * Yields the events of every commit that has any, in order and without gaps. A commit that deletes the entity is
    * yielded with `deleted: true`, even if it has no events.
@@ -281,7 +292,7 @@ export interface HandleMethods<S, E, C, V> {
  * `App` to one entity run in the order in which they were made. A failed call throws `RejectedError` or
  * `HoldfastError`, and has changed nothing unless the code is `OUTCOME_UNKNOWN`.
  */
-export type Handle<S, E, C, V> = HandleMethods<S, E, C, V> & {
+export type Handle<S, E, C, V, By = 'any'> = HandleMethods<S, E, C, V, By> & {
   readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Promise<Result<C[Name]>>
 }
 
@@ -293,7 +304,8 @@ export interface App extends WorkflowClient {
   /** This process's generated host name, or null if it hosts nothing. */
   readonly host: string | null
   /**
-   * Returns a handle to an entity, without any I/O. The entity is created by its first successful command.
+   * Returns a handle to an entity, without any I/O. The entity is created by its first successful command, or by one of
+   * those that its type lists in `createdBy`.
    *
    * @throws HoldfastError `INVALID_ARGUMENT` unless `id` has 1 to 256 characters.
    * @example
@@ -301,9 +313,9 @@ export interface App extends WorkflowClient {
    * const count = await app.entity(Counter, 'visits').add(1)
    * ```
    */
-  entity<S, E, C, V>(definition: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
+  entity<S, E, C, V, By = 'any'>(definition: Entity<S, E, C, V> & Creation<By>, id: string): Handle<S, E, C, V, By>
   /** Returns an untyped handle, for a caller that does not have the definition. */
-  entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
+  entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped, readonly string[]>
   /**
    * Returns a handle to one of the indexes that an entity type declares. This does no I/O.
    *
@@ -313,7 +325,7 @@ export interface App extends WorkflowClient {
    * const Order = entity(
    *   'order',
    *   { initialState: () => ({ status: 'open' }), events: {}, indexes: { byStatus: { on: ['status'] } } },
-   *   { commands: {} },
+   *   { createdBy: ['place'], commands: { place() {} } },
    * )
    * const { rows } = await app.index(Order, 'byStatus').scanPage({ prefix: ['open'], limit: 20 })
    * ```

@@ -22,6 +22,7 @@ const kinds = {
   'a number or a Date': (value: unknown) => Number.isFinite(value?.valueOf()),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,
+  'a string or an array': (value: unknown) => isString(value) || Array.isArray(value),
   'host:port or an array of these': (value: unknown) => isString(value) || isStrings(value),
   'an object': isObject,
   'an object or an array': (value: unknown) => isObject(value) || Array.isArray(value),

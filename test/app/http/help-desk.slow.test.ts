@@ -17,7 +17,7 @@ const authenticate = ({ headers }: Request) => headers.get('from') || null
 const CarelessTicket = entity(
   'careless',
   { initialState: () => ({ assignee: null as string | null }), events: {}, indexes: { queue: { on: ['assignee'] } } },
-  { commands: { answer: (ctx) => ctx.send(sla, ctx.id).signal('answered') } },
+  { createdBy: 'any', commands: { answer: (ctx) => ctx.send(sla, ctx.id).signal('answered') } },
 )
 const users = table('users', {
   schema: z.object({ id: z.string(), email: z.email(), role: z.string().default('customer') }),
@@ -40,8 +40,8 @@ beforeAll(async () => {
     fetch: serveFile,
   })
   await users.migrate(cluster.db)
-  await app.entity(Ticket, 'acme:1').open()
-  await vi.waitFor(() => app.getRun(sla, 'acme:1').query('due'), { timeout: 10_000 })
+  const slaId = await app.entity(Ticket, 'acme:1').open()
+  await vi.waitFor(() => app.getRun(sla, slaId).query('due'), { timeout: 10_000 })
 })
 afterAll(async () => {
   await app.close()
@@ -53,7 +53,7 @@ const request = (from: string, path: string, init: RequestInit = {}) =>
 
 it.each([
   ['GET', '/ticket/acme%3A1/status', [200, 200, 403, 403]],
-  ['GET', '/-/runs/sla/acme%3A1/published/due', [200, 200, 403, 403]],
+  ['GET', '/-/runs/sla/acme%3A1%2Fsla~1/published/due', [200, 200, 403, 403]],
   ['POST', '/ticket/acme%3A1/answer', [200, 403, 403, 403]],
   ['PUT', '/files/acme%3A1/empty', [204, 204, 403, 403]],
 ])('%s %s answers an agent, a customer, another tenant and a guest with %j', async (method, path, statuses) => {
@@ -198,8 +198,8 @@ describe('a signal that comes after its run has ended', () => {
 
   it.each(['kept', 'deleted'])('does not block an erasure if it is handled, and the run is %s', (fate) =>
     scenario({ modules: [Ticket, sla] }, async ({ app, cluster }) => {
-      const [ticket, run] = [app.entity(Ticket, 'acme:1'), app.getRun(sla, 'acme:1')]
-      await ticket.open()
+      const ticket = app.entity(Ticket, 'acme:1')
+      const run = app.getRun(sla, await ticket.open())
       await cluster.skip('2h')
       expect(await run.result()).toBe(false)
       if (fate === 'deleted') await run.delete()

@@ -32,6 +32,7 @@ export const boxWith = (indexes: Record<string, { on: ['n'] }>) =>
     'box',
     { initialState: () => ({ n: 0 }), indexes, events: { added: (state) => void state.n++ } },
     {
+      createdBy: 'any',
       commands: {
         add(ctx) {
           ctx.emit('added')

@@ -45,7 +45,7 @@ export class Customer {
     const address = this.addressOf(order)
     if (order.startsWith('cart-')) {
       await this.fillCart()
-      expect(await this.#send('POST', `cart/${this.name}/checkOut`, [address])).toBe(`${this.name}/${order}`)
+      expect(await this.#send('POST', `cart/${this.name}/checkOut`, [address])).toBe(this.#runIdOf(order))
       await expect.poll(() => this.statusOf(order), { interval: 200 }).toBeDefined()
     } else {
       const lines = [{ sku: 'pencils', quantity: 1 }]
@@ -71,7 +71,7 @@ export class Customer {
   /** Finds only the 20 newest orders. */
   async statusOf(order: string): Promise<string | undefined> {
     const { rows } = (await this.#send('GET', 'orders')) as { rows: { runId: string; status: string }[] }
-    return rows.find(({ runId }) => runId === `${this.name}/${order}`)?.status
+    return rows.find(({ runId }) => runId === this.#runIdOf(order))?.status
   }
 
   /** Returns all that the shop shows about the customer. */
@@ -83,8 +83,13 @@ export class Customer {
     }
   }
 
+  /** The id of an order from the cart ends with the cart's incarnation, which is the first, because no cart is deleted. */
+  #runIdOf(order: string): string {
+    return order.startsWith('cart-') ? `${this.name}/${order}~1` : `${this.name}/${order}`
+  }
+
   #runOf(order: string): string {
-    return `-/runs/checkout/${this.name}%2F${order}`
+    return `-/runs/checkout/${encodeURIComponent(this.#runIdOf(order))}`
   }
 
   async #send(method: string, path: string, body?: unknown): Promise<unknown> {

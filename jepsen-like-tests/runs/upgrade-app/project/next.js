@@ -7,7 +7,7 @@ export * from './definitions.js'
 bugs.areFixed = true
 
 export const { Archive } = unhosted
-export const Ticket = entity('ticket', ticketModel, ticketBehavior)
+export const Ticket = entity('ticket', ticketModel, { ...ticketBehavior, createdBy: 'any' })
 
 export default defineApp({
   ...settings,

@@ -3,10 +3,12 @@
  * to the previous one, as JSON text. A *live* view shows an entity's real-time state, which changes many times a
  * second.
  */
+import { MissingEntityError } from '../../model/entity/outcome.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
 import type { SocketRequest } from './request.js'
+import { toWireError } from './wire-error.js'
 
 /** A backlog may be this many times as long as the whole value. Beyond that, sending the value again is cheaper. */
 const BACKLOG_RATIO_MAX = 2
@@ -26,7 +28,15 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
       isUnpaid = false
       const checked = access.expectValid()
       if (checked !== undefined) await checked
-      sender.add(change)
+      try {
+        sender.add(change)
+      } catch (error) {
+        if (!(error instanceof MissingEntityError)) throw error
+        // The watch goes on, so the entity's creation reaches the page at once, and waiting for it costs nothing.
+        sender.discardBacklog()
+        await request.untilWritable()
+        request.push({ body: null, error: toWireError(access.shared, error) })
+      }
       // While this waits, no changes are fetched for the watch. Afterwards it skips to the newest value.
       if (session.wire.isCongested && sender.isFull) await request.untilWritable()
     }

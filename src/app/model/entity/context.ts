@@ -15,6 +15,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { addTimerChange, type Cause, type Commit, type StepDraft } from './commit.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
 import { type Execution, executionOf } from './execution.js'
+import type { Incarnations } from './incarnation.js'
 import type { ReadOnlyAccess } from './isolation/read-only.js'
 import type { Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
@@ -34,6 +35,7 @@ interface ContextEntity {
   readonly exists: boolean
   readonly nextRevision: number
   readonly pending: PendingWork
+  readonly incarnations: Incarnations
   readonly driverData: unknown
   changeState(reducer: (state: object) => void): Uint8Array | null
 }
@@ -228,6 +230,13 @@ export class HandlerContext {
   readonly delete = (...extra: unknown[]): void => {
     expectNoExtraArguments('ctx.delete', extra, 'it deletes the whole entity, so emit an event to remove a part')
     this.#currentCommit().deleted = true
+  }
+
+  readonly scopedId = (name: string, ...extra: unknown[]): string => {
+    this.#currentCommit()
+    expectId('the name of the scoped id', name)
+    expectNoExtraArguments('ctx.scopedId', extra, 'it takes one name, so join its parts')
+    return this.#entity.incarnations.scopedId(name, this)
   }
 
   readonly send = (

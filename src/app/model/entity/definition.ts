@@ -9,6 +9,7 @@ import { COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
+import { type CreatedBy, createdByOf } from './existence.js'
 import type { Backfill } from './fields.js'
 import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
 import type { Indexed } from './indexes/types.js'
@@ -24,6 +25,8 @@ import { isTimerHandlerName, parseTimerName } from './timers.js'
 import type {
   Commands,
   Context,
+  CreatedByOption,
+  Creation,
   Entity,
   EntityBehavior,
   EntityModel,
@@ -61,6 +64,7 @@ export interface EntityDefinition {
   readonly indexes: readonly IndexSpec[]
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
+  readonly createdBy: CreatedBy
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
   /** For built-in types: throws if `ctx.send` may not pass these arguments to a command of this type. */
   readonly expectMessageArguments?: (command: string, args: readonly unknown[]) => void
@@ -141,16 +145,20 @@ export function entity<
   const X = unknown,
   Checked extends keyof C | keyof V = never,
   LiveChecked extends keyof LV = never,
+  By extends 'any' | readonly string[] = 'any',
 >(
   type: Type,
   // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
   // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
   model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
-  behavior: EntityBehavior<S, E, C, V, W, I, LV> & {
-    readonly schemas?: { readonly [Name in Checked]?: unknown }
-    readonly live?: { readonly schemas?: { readonly [Name in LiveChecked]?: unknown } }
-  },
-): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X> & WithSchemas<Checked, LiveChecked>
+  behavior: EntityBehavior<S, E, C, V, W, I, LV> &
+    CreatedByOption<By, X> & {
+      readonly schemas?: { readonly [Name in Checked]?: unknown }
+      readonly live?: { readonly schemas?: { readonly [Name in LiveChecked]?: unknown } }
+    },
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X> &
+  WithSchemas<Checked, LiveChecked> &
+  Creation<By>
 export function entity<
   S,
   E extends Reducers<S>,
@@ -178,6 +186,7 @@ export function entity<
     shards: 'a positive integer or undefined',
   })
   expectOptions(behavior, {
+    createdBy: 'a string or an array or undefined',
     commands: 'an object',
     schemas: 'an object or undefined',
     timers: 'an object or undefined',
@@ -200,6 +209,7 @@ export function entity<
     throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
   const { commands, views = {} } = behavior
   const schemas = schemaMap('schemas', behavior.schemas, [...Object.keys(commands), ...Object.keys(views)])
+  const indexes = indexSpecsOf(model.indexes ?? {}, model.initialState)
   const definition: EntityDefinition = {
     category: 'entity',
     isUserCode: true,
@@ -214,9 +224,14 @@ export function entity<
         : durationMs('expireAfter', model.expireAfter, { minMs: 1_000 }),
     initialState: model.initialState as Handler,
     migrations: handlerMap('migrations', migrations),
-    indexes: indexSpecsOf(model.indexes ?? {}, model.initialState),
+    indexes,
     events: handlerMap('events', model.events),
     commands: handlerMap('commands', commands),
+    createdBy: createdByOf(behavior.createdBy, {
+      type,
+      commands: Object.keys(commands),
+      hasIndexes: indexes.length > 0,
+    }),
     commandSchemas: new Map([...schemas].filter(([name]) => Object.hasOwn(commands, name))),
     timers: handlerMap('timers', behavior.timers),
     views: viewMap('views', views, schemas),

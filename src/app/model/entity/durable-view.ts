@@ -4,6 +4,7 @@
  */
 import { handlerOf } from './definition.js'
 import type { EntityState } from './entity-state.js'
+import { expectEntity } from './existence.js'
 import { type CalledEntity, outcomeOfError } from './handler-errors.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
@@ -21,6 +22,7 @@ export function evaluateQuery(entity: CalledEntity, state: EntityState, call: Vi
   const { definition, limits } = entity
   try {
     const view = handlerOf(definition, 'views', call.view)
+    expectEntity(entity)
     const run = (value: unknown) => callView(view, value, call)
     if (!definition.isUserCode) return encodeReply(run(state.value), limits)
     if (state.frozen !== null) return encodeReply(state.frozen.evaluate(run), limits)
@@ -39,6 +41,7 @@ export function evaluateWatch(entity: CalledEntity, state: EntityState, call: Vi
   if (!entity.definition.isUserCode) return decode(evaluateQuery(entity, state, call))
   try {
     const view = handlerOf(entity.definition, 'views', call.view)
+    expectEntity(entity)
     return { reply: state.startFrozenCopy().evaluate((value) => callView(view, value, call), previous) }
   } catch (error) {
     return outcomeOfError(entity, { kind: 'view', name: call.view }, error).outcome

@@ -17,6 +17,7 @@ export interface CalledEntity {
   readonly definition: EntityDefinition
   readonly key: EntityKey
   readonly limits: AppLimits
+  readonly exists: boolean
 }
 
 /** The command or view that was asked for. The type may have none of this name. */

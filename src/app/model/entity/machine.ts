@@ -7,8 +7,10 @@ import { type EntityDefinition, handlerOf, timerHandlerOf } from './definition.j
 import { evaluateQuery, evaluateWatch } from './durable-view.js'
 import { EntityState } from './entity-state.js'
 import { executionOf } from './execution.js'
+import { expectEntity } from './existence.js'
 import { expiryTimerChange, hasExpired, isActivity, lastActivityOf } from './expiry.js'
 import { handlerError, outcomeOfError } from './handler-errors.js'
+import { Incarnations } from './incarnation.js'
 import type { IndexSpec } from './indexes/definition.js'
 import type { EntryCache } from './indexes/entries.js'
 import type { Owner } from './isolation/shared-objects.js'
@@ -109,6 +111,7 @@ export class EntityMachine {
   createdRevision: number | null = null
   /** See `Snapshot.lastRestore`. */
   lastRestore: Snapshot['lastRestore']
+  incarnations!: Incarnations
   /** See `Sender.driverData`. */
   driverData: unknown
   /** See `ShardIndexes.inService`. Null unless the machine runs on its shard's owner. */
@@ -152,6 +155,7 @@ export class EntityMachine {
     this.#pending = PendingWork.after(tail)
     this.createdRevision = tail.snapshot.createdRevision
     this.lastRestore = tail.snapshot.lastRestore
+    this.incarnations = new Incarnations(this.key.id, tail.snapshot)
     this.#activeAt = lastActivityOf(tail)
     this.#updateListing()
     if (this.exists && definition.indexes.length > 0) this.indexEntries.tolerateUnfit(definition.indexes)
@@ -160,6 +164,7 @@ export class EntityMachine {
   /** Makes this an entity without any commit. */
   #reset(): void {
     this.#pending = new PendingWork()
+    this.incarnations = new Incarnations(this.key.id)
     this.#isStale = false
     if (this.definition.log.startsEmpty) {
       this.#state = new EntityState({})
@@ -301,6 +306,7 @@ export class EntityMachine {
       wakeAt: pending.wakeAt,
       createdAt,
       createdRevision: this.createdRevision,
+      ...this.incarnations.stored,
       ...(Number.isFinite(definition.expireAfterMs) && { activeAt: this.#activeAt }),
       ...(backfilled > 0 && { backfilled }),
       ...(this.lastRestore && { lastRestore: this.lastRestore }),
@@ -343,6 +349,7 @@ export class EntityMachine {
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
+      expectEntity(this, name)
       if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
       const run = (ctx: HandlerContext) => command(ctx, ...values)
@@ -524,6 +531,11 @@ export class EntityMachine {
     if (this.#gate !== undefined) expectRoomToSend(this, this.#gate, commit)
     if (!commit.deleted) this.#expectIndexable()
     const existed = this.exists
+    // Even a command that deletes the entity again has had an incarnation, whose scoped ids it may have used.
+    if (!existed && commit.cause.kind === 'call' && this.definition.isUserCode) {
+      this.incarnations.begin()
+      draft.needsSnapshot = true
+    }
     this.#maybeDeleteCheckpoint(draft)
     if (commit.deleted) this.#applyDeletion(draft)
     else {

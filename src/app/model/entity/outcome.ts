@@ -30,10 +30,20 @@ export class RejectedError extends Error {
 }
 brandClass(RejectedError, 'RejectedError')
 
-/** The result of a command or view: a reply, a rejection by the user's code, or a failure. */
+/**
+ * The rejection of a request to an entity that does not exist. A watch outlasts it, whereas a rejection that the view
+ * itself throws ends the watch, whatever its code.
+ */
+export class MissingEntityError extends RejectedError {
+  constructor(details: unknown) {
+    super('NOT_FOUND', details)
+  }
+}
+
+/** The result of a command or view: a reply, a rejection, or a failure. `isMissing` marks a `MissingEntityError`. */
 export type Outcome =
   | { readonly reply?: unknown }
-  | { readonly rejected: string; readonly details?: unknown }
+  | { readonly rejected: string; readonly details?: unknown; readonly isMissing?: true }
   | { readonly failed: ErrorCode; readonly message: string; readonly isThrottled?: true }
 
 const MESSAGE_LENGTH_MAX = 1_000
@@ -42,13 +52,16 @@ const PUNCTUATION_LENGTH = 20
 
 /** Returns the reply of a successful outcome. Otherwise throws a `RejectedError` or a `HoldfastError`. */
 export function unwrapOutcome(outcome: Outcome): unknown {
+  if ('isMissing' in outcome) throw new MissingEntityError(outcome.details)
   if ('rejected' in outcome) throw new RejectedError(outcome.rejected, outcome.details)
   if ('isThrottled' in outcome) throw new ThrottledError(outcome.message)
   if ('failed' in outcome) throw new HoldfastError(outcome.failed, outcome.message)
   return outcome.reply
 }
 
-export function rejectionOutcome({ code, details }: RejectedError): Outcome {
+export function rejectionOutcome(error: RejectedError): Outcome {
+  const { code, details } = error
+  if (error instanceof MissingEntityError) return { rejected: code, details, isMissing: true }
   return details === undefined ? { rejected: code } : { rejected: code, details }
 }
 

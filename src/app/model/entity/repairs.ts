@@ -3,7 +3,7 @@
 import type { LogTail } from './log-tail.js'
 import type { EntityMachine, Step } from './machine.js'
 import { addMessage } from './message.js'
-import type { PendingMessage, RestoreSource } from './rows.js'
+import type { PendingMessage, RestoreSource, Snapshot } from './rows.js'
 import type { Timer, TimerChange } from './timers.js'
 
 /** Strips the state and the events from a tail, so that an entity that cannot be loaded can still be repaired. */
@@ -26,7 +26,7 @@ export function replaceState(machine: EntityMachine, state: unknown, nowMs: numb
 }
 
 /** What a restore brings back. */
-interface EarlierState {
+interface EarlierState extends Pick<Snapshot, 'incarnation'> {
   readonly source: RestoreSource
   /** It must have been migrated. */
   readonly state: unknown
@@ -39,7 +39,8 @@ interface EarlierState {
  *
  * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine must then be discarded.
  */
-export function restoreState(machine: EntityMachine, { source, state, timers }: EarlierState, nowMs: number): Step {
+export function restoreState(machine: EntityMachine, earlier: EarlierState, nowMs: number): Step {
+  const { source, state, timers, incarnation } = earlier
   const draft = machine.beginStep({ kind: 'restore', source }, nowMs)
   const { commit } = draft
   // Watchers and consumers receive the commits that have `events`. Null deltas make the step write a snapshot.
@@ -50,6 +51,7 @@ export function restoreState(machine: EntityMachine, { source, state, timers }: 
   for (const timer of timers) changes.set(timer.name, { kind: 'set', timer })
   if (changes.size > 0) commit.timers = [...changes.values()]
   machine.setState(state)
+  machine.incarnations.restore(incarnation)
   machine.lastRestore = { revision: machine.nextRevision, source }
   return machine.finishHandlerStep(draft)
 }

@@ -12,7 +12,7 @@ import { fromStoredTimer, type Timer, toStoredTimer } from './timers.js'
 import { decode } from './values.js'
 
 /** An entity as of one commit. It has no messages, because a deletion does not stop their delivery. */
-export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 'timers'> {
+export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 'timers' | 'incarnation'> {
   readonly source: RestoreSource
   readonly backfilled: number
 }
@@ -40,8 +40,8 @@ export function imageOf(tail: LogTail): EntityImage {
     state = applyDelta(state, decode(delta), { operations: 0 })
   // A restore counts as activity, so it starts a new expiry timer.
   const timers = PendingWork.after(tail).timers.setByHandlers().map(toStoredTimer)
-  const { schemaVersion, backfilled = 0 } = snapshot
-  return { source: { revision, timeMs }, schemaVersion, backfilled, state, timers }
+  const { schemaVersion, backfilled = 0, incarnation } = snapshot
+  return { source: { revision, timeMs }, schemaVersion, backfilled, state, timers, ...(incarnation && { incarnation }) }
 }
 
 /** Returns a log with only the image's state. Loading it runs the migrations that the state needs. */

@@ -15,7 +15,7 @@
  * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
  * | `[S, ['retention'], ms, hashedId, null]` | null: this tombstone will expire |
  * | `[S, ['tombstones'], hashedId, ms]` | null: a log whose last commit had this time was erased before its retention |
- * | `[S, ['erasedRuns'], hashedId]` | null: a run with this id was erased since `frozenRuns` was set |
+ * | `[S, ['erasedRuns'], hashedId]` | null: an entity or run with this id was erased since `frozenRuns` was set |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
@@ -96,6 +96,12 @@ export interface UseCounts {
   readonly recent: readonly number[]
 }
 
+/** One of the entities that have had an id: the `count`th in a generation of its shard's `UseCounts`. See incarnation.ts. */
+export interface Incarnation {
+  readonly generation: number
+  readonly count: number
+}
+
 /** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */
 export interface StoredShardSummary {
   /** The latest timestamp of any commit in the shard. */
@@ -104,9 +110,9 @@ export interface StoredShardSummary {
   readonly erasedAt?: number
   /** The same for the erased entities that have a tombstone. They count toward `erasedAt` once that has expired. */
   readonly tombstonedAt?: number
-  /** Counts the ids of erased runs, so that a later run with such an id gets other idempotency keys. */
+  /** Counts the erased ids, so that a later run with such an id gets other idempotency keys, and an entity other scoped ids. */
   readonly erasedRuns?: UseCounts
-  /** `erasedRuns` as of a recent restore. It is 'expired' while its rows are being deleted. See erased-runs.ts. */
+  /** `erasedRuns` as of a recent restore. It is 'expired' while its rows are being deleted. See erased-ids.ts. */
   readonly frozenRuns?: UseCounts | 'expired' | undefined
   /** When the history of any entity was last erased on request. Unlike a tombstone, this never expires. */
   readonly historyErasedAt?: number
@@ -180,6 +186,10 @@ export interface Snapshot {
    * changes this has a snapshot. It is 0 for workflow runs.
    */
   readonly createdRevision: number | null
+  /** The entity's current or last incarnation. Built-in types have none, and nor has an entity that Holdfast 0.4 created. */
+  readonly incarnation?: Incarnation
+  /** The latest incarnation of the log, if a restore has brought back an earlier one. */
+  readonly latestIncarnation?: Incarnation
   /** The timestamp of the last activity that postpones expiry. Only types with `expireAfter` store it. */
   readonly activeAt?: number
   /** How many of the type's backfills `state` has had, if any. */

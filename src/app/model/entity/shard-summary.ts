@@ -42,7 +42,7 @@ export class ShardSummary {
   erasedAt: number
   tombstonedAt: number
   purgedRevision: number
-  /** This and `frozenRuns` belong to the shard's driver. The summary only stores them. */
+  /** This and `frozenRuns` belong to erased-ids.ts. The summary only stores them. */
   erasedRuns: StoredShardSummary['erasedRuns']
   frozenRuns: StoredShardSummary['frozenRuns']
   historyErasedAt: number

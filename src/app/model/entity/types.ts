@@ -78,7 +78,7 @@ export interface Context<S, E> {
   readonly state: Immutable<S>
   /**
    * Whether the entity existed before this handler started. If not, `state` is the initial state, and the command
-   * creates the entity unless it throws.
+   * creates the entity unless it throws. If the type lists commands in `createdBy`, only those can find it false.
    */
   readonly exists: boolean
   /** The name that the caller passed to `as()`, the sender's `type/id` for a message, or the caller of a presence handler. Otherwise null. */
@@ -110,7 +110,7 @@ export interface Context<S, E> {
   /**
    * Deletes the entity when the handler returns: its state and timers at once, and its log after the retention. The
    * handler's reply and events are committed, and all messages that the entity has sent are still delivered. A later
-   * command starts from the initial state.
+   * command starts from the initial state, or gets `NOT_FOUND` if `createdBy` leaves it out.
    *
    * @example
    * ```ts
@@ -119,6 +119,18 @@ export interface Context<S, E> {
    * ```
    */
   delete(): void
+  /**
+   * Returns an id that belongs to this entity, such as `lamp/sale-1~1`, for a run that it starts. A name gives the same id
+   * until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash.
+   *
+   * @param name - What the id is for. A count or an order number is the same when the work is repeated after a restore, and
+   * so keeps the run's idempotency keys. A time or a random number is not.
+   * @example
+   * ```ts
+   * const orderId = ctx.scopedId('sale-1')
+   * ```
+   */
+  scopedId(name: string): string
   /**
    * Sends a message, which calls a command of another entity after this handler's changes are committed. Messages are
    * delivered exactly once, and in order per receiver. The reply is discarded. A rejection or failure is passed to the
@@ -295,6 +307,16 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
    */
   readonly commands: C
   /**
+   * The commands that create an entity. While it does not exist, all other commands, messages and queries are rejected
+   * with `NOT_FOUND`, and watchers are told so. The listed commands also run on an entity that exists.
+   *
+   * With `'any'`, every id starts with the initial state, which suits counters and carts. Its views see that state, and any
+   * command creates the entity, even one that arrives after a deletion.
+   *
+   * @defaultValue `'any'`. A type with indexes has no default.
+   */
+  readonly createdBy?: NoInfer<readonly (keyof C & string)[]> | 'any'
+  /**
    * Schemas by the name of a command or view, one for each argument. The host validates every call, message, query and
    * watch, and passes on the parsed values. An invalid one fails with `INVALID_ARGUMENT`, which names the field. An
    * exposed command or view takes only the arguments that have a schema.
@@ -315,6 +337,22 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
   readonly presence?: PresenceOptions<S, E>
   /** Adds a live state and a game loop. It implies `presence`. */
   readonly live?: LiveOptions<S, E, W, I, LV>
+}
+
+/**
+ * Lets the compiler infer the option `createdBy` as `By`, and makes it require that of a type with the indexes `X`. If the
+ * names of the indexes are not known, there may be none, so only the check at run time applies.
+ */
+export type CreatedByOption<By, X> = { readonly createdBy?: By } & ([keyof X] extends [never]
+  ? unknown
+  : string extends keyof X
+    ? unknown
+    : { readonly createdBy: NoInfer<By> | "a type with indexes needs createdBy: ['yourCommand'], or createdBy: 'any'" })
+
+/** The part of an entity type that tells the compiler its option `createdBy`. */
+export interface Creation<By = 'any'> {
+  /** Carries the option for the compiler. It is undefined at run time. */
+  readonly creationType?: By
 }
 
 /** An entity type, as returned by {@link entity}. */

@@ -1,8 +1,13 @@
-import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
+import { MissingEntityError, type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
 import { applyEdit, reuseEqualParts } from '../../model/entity/patch/apply-edit.js'
 import { parseEdit, replacementText } from '../../model/entity/patch/edit-writer.js'
 import { decode } from '../../model/entity/values.js'
 import type { ViewStep } from '../base/messages.js'
+
+/** The value of a view at one position. `notFound` stands in for it while the entity does not exist. */
+type ViewResult =
+  | { readonly value: unknown; readonly notFound?: undefined }
+  | { readonly value: undefined; readonly notFound: true }
 
 /**
  * The steps from a watcher's value of a view to the newest one. A step is either an *edit* (a JSON patch of the value
@@ -18,8 +23,8 @@ export class ViewChange {
   /** Whether `edits()` starts by replacing the whole value. */
   readonly isReplacement: boolean
   readonly #steps: readonly ViewStep[]
-  /** The value after each step, as far as a watcher has needed it. */
-  readonly #values: unknown[] = []
+  /** The result after each step, as far as a watcher has needed it. */
+  readonly #results: ViewResult[] = []
   #edits: string | undefined
 
   constructor(steps: readonly ViewStep[], isNewFeed: boolean) {
@@ -39,22 +44,28 @@ export class ViewChange {
   }
 
   /**
-   * Yields the value after each step, starting from the watcher's own value `base`. It throws at a step that has the
+   * Yields the result after each step, starting from the watcher's own value `base`. It throws at a step that has the
    * view's error. The values are shared, and must not be modified.
    */
-  *valuesAfter(base: unknown): Generator<{ position: number; value: unknown }> {
+  *valuesAfter(base: unknown): Generator<ViewResult & { readonly position: number }> {
     let value = base
     for (const [at, step] of this.#steps.entries()) {
-      if (at === this.#values.length) this.#values.push(applyStep(value, step))
-      value = this.#values[at]
-      yield { position: step.position, value }
+      const result = this.#results[at] ?? applyStep(value, step)
+      this.#results[at] = result
+      value = result.value
+      yield { position: step.position, ...result }
     }
   }
 }
 
-function applyStep(value: unknown, step: ViewStep): unknown {
-  if ('edit' in step) return applyEdit(value, parseEdit(step.edit))
-  return reuseEqualParts(value, replyOf(step.outcome))
+function applyStep(value: unknown, step: ViewStep): ViewResult {
+  if ('edit' in step) return { value: applyEdit(value, parseEdit(step.edit)) }
+  try {
+    return { value: reuseEqualParts(value, replyOf(step.outcome)) }
+  } catch (error) {
+    if (error instanceof MissingEntityError) return { value: undefined, notFound: true }
+    throw error
+  }
 }
 
 function replyOf(outcome: Uint8Array): unknown {

@@ -25,6 +25,7 @@ interface Watcher extends EntityAddress {
 interface Versioned {
   readonly revision: number
   readonly value: unknown
+  readonly notFound: true | undefined
 }
 
 /** Implements `Handle.watch`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
@@ -65,16 +66,16 @@ async function* watchView(
   const { view, from, signal, visitor } = options
   let received: Versioned | undefined
   for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
-    for (const { position: revision, value } of change.valuesAfter(received?.value)) {
+    for (const { position: revision, value, notFound } of change.valuesAfter(received?.value)) {
       // When the entity moves to another host, that host sends the last revision again, because it may run other code
       // for the view. The repetition is passed on only if the value differs. The revision `from` is known to the reader
       // too.
       const isKnown: boolean =
         received === undefined
           ? revision === from
-          : revision === received.revision && isEqualValue(received.value, value)
-      received = { revision, value }
-      if (!isKnown) yield { revision, value: readOnly(value) }
+          : revision === received.revision && notFound === received.notFound && isEqualValue(received.value, value)
+      received = { revision, value, notFound }
+      if (!isKnown) yield { revision, value: readOnly(value), ...(notFound && { notFound }) }
     }
   }
 }

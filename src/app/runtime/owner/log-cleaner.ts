@@ -27,6 +27,7 @@ import type { Activation } from './activation.js'
 import { recordKey } from './calls/idempotency.js'
 import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
 import { eraseEntity } from './erasure/erase-entity.js'
+import { maybeDropFrozenCounts } from './erasure/erased-ids.js'
 import { redactCommit } from './erasure/redact.js'
 import {
   type CleanedShard,
@@ -55,6 +56,7 @@ export function startLogCleaner(shard: CleanedShard): () => void {
     // This is taken before the holds are read, so a consumer that they lack needs no commit that the pass deletes.
     const startedMs = shard.nowMs()
     try {
+      await maybeDropFrozenCounts(shard)
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard)), startedMs).run()
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)

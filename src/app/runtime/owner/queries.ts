@@ -1,9 +1,11 @@
 /** Serves the requests that read an entity once. */
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { missingEntityError, requiresEntity } from '../../model/entity/existence.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
+import { rejectionOutcome } from '../../model/entity/outcome.js'
 import { entityName } from '../../model/entity/rows.js'
 import { encode, encodeChecked } from '../../model/entity/values.js'
-import { readTail, trimmedError } from '../base/log.js'
+import { entityExists, readTail, trimmedError } from '../base/log.js'
 import { failureOf, type HostReply, overloaded, type QueryRequest, type Respond } from '../base/messages.js'
 import type { Activation } from './activation.js'
 import { cpuAccountsOf } from './cpu-quotas.js'
@@ -59,6 +61,8 @@ async function readStateAt(activation: Activation, wanted: number | null): Promi
     throw invalidArgument('revision', revision, `at most ${latestRevision}, the latest revision of ${entityName(key)}`)
   const { tail } = revision === latestRevision ? latest : await readTail(db, key, revision)
   if (tail === null && revision > 0) throw trimmedError(key, revision)
+  if (!entityExists(tail) && requiresEntity(shard.definition))
+    return { type: 'outcomes', outcomes: [encode(rejectionOutcome(missingEntityError(key)))] }
   try {
     const reply = { revision, state: activation.machineAt(tail).state }
     return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }

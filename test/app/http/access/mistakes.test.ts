@@ -12,6 +12,7 @@ const Wallet = entity(
   'wallet',
   { initialState: () => ({ owner: '' }), events: {}, indexes: { byOwner: { on: ['owner'] } } },
   {
+    createdBy: 'any',
     schemas: { pay: [z.string(), Cents], covers: [Cents] },
     commands: { pay(_, _to: string, _cents: number) {}, give(_, _to: string, _cents: number) {}, close() {} },
     views: { covers: (_, cents: number) => cents < 100, exceeds: (_, cents: number) => cents < 100 },

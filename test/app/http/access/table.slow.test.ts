@@ -33,6 +33,7 @@ const Room = entity(
   'room',
   { shards: 1, initialState: () => ({ size: 1 }), events: {}, indexes: { bySize: { on: ['size'] } } },
   {
+    createdBy: 'any',
     schemas: { book: [Amount], fits: [Amount] },
     commands: { book(_, _guests: number) {}, open() {} },
     views: { fits: ({ size }, guests: number) => guests <= size, size: ({ size }) => size },

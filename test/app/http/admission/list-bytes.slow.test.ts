@@ -13,7 +13,7 @@ const Note = entity(
     indexes: { bySize: { on: ['size'], include: ['text'] } },
     events: { written: (state, fields: { size: string; text: string }) => void Object.assign(state, fields) },
   },
-  { commands: { write: (ctx, size: string, text: string) => ctx.emit('written', { size, text }) } },
+  { createdBy: 'any', commands: { write: (ctx, size: string, text: string) => ctx.emit('written', { size, text }) } },
 )
 
 let cluster: LocalCluster

@@ -57,6 +57,7 @@ const Sheet = entity(
   },
   {
     schemas: { write: [z.unknown()], row: [z.unknown()] },
+    createdBy: 'any',
     commands: { write: (_ctx, row: unknown) => void visit(row), edit: (ctx) => ctx.emit('edited') },
     views: {
       row: ({ edits }, row: unknown) => edits + visit(row),

@@ -20,6 +20,7 @@ const Ticket = entity(
     events: { filed: (state, fields: { tenant: string; rank: number }) => void Object.assign(state, fields) },
   },
   {
+    createdBy: ['file'],
     commands: { file: (ctx, tenant: string, rank: number) => ctx.emit('filed', { tenant, rank }) },
     views: { rank: ({ rank }) => rank },
   },
@@ -35,7 +36,7 @@ const legacyWith = (indexes: object) =>
       indexes: indexes as { byTag: { on: ['tag'] } },
       events: { made() {} },
     },
-    { commands: { make: (ctx) => ctx.emit('made') } },
+    { createdBy: ['make'], commands: { make: (ctx) => ctx.emit('made') } },
   )
 const Legacy = legacyWith({ byTag: { on: ['tag'] } })
 

@@ -48,12 +48,13 @@ describe('a declaration', () => {
     [{ on: ['name'], unique: true }, /unique/],
   ])('%j is refused', (index, message) => {
     const model = { initialState, events: {}, indexes: { x: index as never } }
-    expect(() => entity('lot', model, { commands: {} })).toThrow(message)
+    expect(() => entity('lot', model, { createdBy: 'any', commands: {} })).toThrow(message)
   })
 
   it('with an unknown field does not compile', () => {
+    const behavior = { createdBy: 'any', commands: {} } as const
     // @ts-expect-error The state has no such field.
-    const define = () => entity('lot', { initialState, events: {}, indexes: { x: { on: ['nam'] } } }, { commands: {} })
+    const define = () => entity('lot', { initialState, events: {}, indexes: { x: { on: ['nam'] } } }, behavior)
     expect(define).toThrow('nam')
   })
 
@@ -65,7 +66,7 @@ describe('a declaration', () => {
         events: { named: (state, name: string) => (state.name = name) },
         indexes: { byName: { on: ['name'] } },
       },
-      { commands: { rename: (ctx, name: string) => ctx.emit('named', name) } },
+      { createdBy: 'any', commands: { rename: (ctx, name: string) => ctx.emit('named', name) } },
     )
     const lot = testEntity(Lot)
     expect(() => lot.call.rename('x'.repeat(2_000))).toThrow('does not fit the index byName')

@@ -167,7 +167,7 @@ it.each(['changed', 'deleted'])('the indexes follow the restore of a %s entity',
       events: { moved: (s, status: string) => void Object.assign(s, { status }) },
       indexes: { byStatus: { on: ['status'] } },
     },
-    { commands: { move: (ctx, status: string) => ctx.emit('moved', status) } },
+    { createdBy: 'any', commands: { move: (ctx, status: string) => ctx.emit('moved', status) } },
   )
   return scenario({ modules: [Ticket] }, async (fixture) => {
     const { app } = fixture

@@ -76,6 +76,7 @@ const Listed = entity(
   'listed',
   { ...model, indexes: { byName: { on: ['names'] } } },
   {
+    createdBy: 'any',
     commands: {
       add: (ctx, name: string) => ctx.emit('added', name),
       forget: (ctx, name: string) => ctx.emit('forgot', name),

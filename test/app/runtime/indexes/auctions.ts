@@ -39,6 +39,7 @@ export function auction(changes: object = {}) {
       ...changes,
     },
     {
+      createdBy: 'any',
       commands: {
         touch() {},
         edit: (ctx, fields: Partial<State>) => ctx.emit('edited', fields),

@@ -16,7 +16,7 @@ export const listPrefix: Place = {
     const Note = entity(
       'note',
       { shards: 1, initialState: (user) => ({ user }), events: {}, indexes: { mine: { on: ['user'] } } },
-      { commands: { create() {} } },
+      { createdBy: 'any', commands: { create() {} } },
     )
     const list = exposeList(Note, 'mine', {
       prefix: ({ caller }) => andThen(code(inputOf(caller)), ({ tags }) => [tags[0]!] as const),

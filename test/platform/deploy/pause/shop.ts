@@ -34,6 +34,7 @@ export function shop(provider: Provider, key: string): object[] {
       indexes: { bySize: { on: ['items'] } },
     },
     {
+      createdBy: 'any',
       commands: {
         add(ctx) {
           ctx.emit('added')

@@ -90,6 +90,7 @@ export function itemEntity(
       },
     },
     {
+      createdBy: 'any',
       commands: {
         edit(ctx, token: number, edit: Partial<Item>) {
           ctx.emit('edited', edit)

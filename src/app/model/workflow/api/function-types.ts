@@ -222,7 +222,10 @@ export interface WorkflowContext<
     workflow: Workflow<OtherInput, unknown, OtherSignals>,
     id: string,
   ): {
-    /** Starts the run, without waiting for its result. */
+    /**
+     * Starts the run, without waiting for its result. If the id has a run, even one with the same input, the step fails
+     * with `ALREADY_STARTED`, unless the option `signal` joins that run or `reuseId` replaces it.
+     */
     start(input: OtherInput, options?: RunOptions<OtherSignals>): Step<void>
     /** Sends the run a signal. */
     signal<Name extends keyof OtherSignals & string>(name: Name, data?: OtherSignals[Name]): Step<void>

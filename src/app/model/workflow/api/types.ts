@@ -199,7 +199,10 @@ export interface ChildRunOptions {
 
 /** The messages that entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
-  /** Starts the run, like `app.start`. */
+  /**
+   * Starts the run. An entity takes the id from `ctx.scopedId`. If the id has a run, even one with the same input, the
+   * message is rejected with `ALREADY_STARTED`, unless the option `signal` joins that run or `reuseId` replaces it.
+   */
   start(ctx: never, input: Input, fairnessKeyOrOptions?: string | RunOptions): void
   /** Sends a signal, like `run.signal`. */
   signal(ctx: never, name: string, data?: unknown): void

@@ -41,6 +41,7 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       // the call is a retry, and must not replace the run even if that has ended since.
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
+      if (signal === undefined) expectNoJoinByMessage(ctx)
       if (signal === undefined || ctx.state.run === undefined)
         startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
@@ -64,6 +65,17 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       startRoot(ctx, earlier.input, earlier)
     },
   }
+}
+
+/**
+ * Rejects a message that starts a run which exists already, even with an equal input (decision 0180). A repeated delivery
+ * never gets here, because the run's log recognizes its id. So this is a second piece of work, which joining the run would
+ * lose. The SDK's callers may join, because the run's id is all that identifies their retries.
+ */
+function expectNoJoinByMessage({ id, caller, state }: RunContext): void {
+  if (state.run === undefined || caller === INTERNAL_CALLER) return
+  const advice = "give each start its own id, which in an entity is ctx.scopedId('name')"
+  throw rejection('ALREADY_STARTED', `run ${id} was already started, so this message has started nothing; ${advice}`)
 }
 
 /**

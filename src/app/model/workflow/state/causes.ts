@@ -10,11 +10,11 @@
 import { assert } from '../../../../common/base/assert.js'
 import type { Sender } from '../../entity/context.js'
 import type { UseCounts } from '../../entity/rows.js'
+import { NO_USES, ordinalOf } from '../../entity/use-counts.js'
 import { CHILD_ID_PREFIX, isEdge, type NodeInput } from '../graphs/graph.js'
 import { digest, hashOfHeldValue } from './digest.js'
 import type { ActionNode, ChildrenNode, NodeState } from './node.js'
 import { functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
-import { NO_USES, ordinalOf } from './use-counts.js'
 
 /** Many steps can take one large value, and a map has many items, so each is hashed once. */
 const valueHashes = new WeakMap<NodeState, { readonly value: unknown; readonly hash: string }>()

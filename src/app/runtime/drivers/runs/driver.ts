@@ -77,6 +77,7 @@ import {
 import { endingRunFailure } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
 import type { HeldCalls, ShardDriver } from '../../owner/driver.js'
+import { erasedIdsFor } from '../../owner/erasure/erased-ids.js'
 import type { Shard } from '../../owner/shard.js'
 import { encodeJobArguments } from '../../storage/values/run-values.js'
 import { DeadlockDetector } from '../limits/deadlock-detector.js'
@@ -84,7 +85,6 @@ import { ShardValues } from '../values/shard-values.js'
 import { storedJobName } from './blocked-jobs.js'
 import type { Dispatcher } from './dispatcher.js'
 import { deleteRun, RUN_IN_USE } from './erase-run.js'
-import { erasedRunCountsFor, maybeReadErasedSinceFreeze } from './erased-runs.js'
 import { FairQueue } from './fair-queue.js'
 import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
@@ -274,7 +274,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    * of erased runs. It finds out whether a run with this id has been erased since then.
    */
   maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
-    return maybeReadErasedSinceFreeze(activation, calls, resume) || this.#values.maybeHold(activation, calls, resume)
+    return this.#values.maybeHold(activation, calls, resume)
   }
 
   /**
@@ -287,7 +287,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
 
   /** Returns the seed for idempotency keys, in case this call starts a run. */
   dataForCall(activation: Activation): CauseSeed {
-    return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedRunCountsFor(activation) }
+    return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedIdsFor(activation) }
   }
 
   /**

@@ -7,7 +7,6 @@ import { coalesced, every } from '../../base/timing.js'
 import { exclusively } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
 import { maybeEraseExpired } from './erase-run.js'
-import { dropFrozenCounts, hasExpiredFrozenCounts } from './erased-runs.js'
 import { readKeys } from './read-keys.js'
 
 const PAGE_RUNS = 32
@@ -31,7 +30,6 @@ export function startRetention(shard: Shard, hooks: RetentionHooks): () => void 
    */
   const fromMs = { completed: 0, failed: 0, cancelled: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
-    if (hasExpiredFrozenCounts(shard)) await dropFrozenCounts(shard)
     const beforeMs = shard.nowMs() - retentionMs
     const { counts = {} } = shard.fence.summary.stored
     for (const status of Object.keys(fromMs) as (keyof typeof fromMs)[]) {

@@ -12,6 +12,7 @@ import { withTraceparent } from '../../base/tracing.js'
 import type { Activation, LoadedEntity } from '../activation.js'
 import { outboxFull } from '../backpressure.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
+import { erasedIdsFor, maybeReadErasedSinceFreeze } from '../erasure/erased-ids.js'
 import { logHandlerError } from '../log-messages.js'
 import { startCommandSpan } from './command-span.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
@@ -45,6 +46,7 @@ function advance(batch: CallBatch): void {
   const { driver } = shard
   const deferral = calls[0] && driver?.deferralOf?.(machine, calls[0])
   if (deferral) return shard.confirmOwnership(() => respond(deferral))
+  if (maybeReadErasedSinceFreeze(activation, respond, () => resume(batch))) return
   if (driver?.maybeHold?.(activation, batch, () => resume(batch))) return
 
   if (calls.some((call) => deduplicator.classify(call, batch, machine).kind === 'needsRead'))
@@ -175,6 +177,7 @@ function runCall(
   const span = tracer && startCommandSpan(tracer, key, call)
   const tracedCall = withTraceparent(call, span?.traceparent)
 
+  machine.incarnations.purgedIds = erasedIdsFor(activation)
   machine.driverData = driver?.dataForCall?.(activation)
   const takeStep = () =>
     machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))

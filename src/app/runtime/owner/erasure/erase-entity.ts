@@ -1,5 +1,6 @@
 import { keys, type RowWrite, suspensionRows } from '../../../model/entity/rows.js'
 import type { Activation } from '../activation.js'
+import { countErasedId } from './erased-ids.js'
 import { tombstoneRows } from './tombstones.js'
 
 /**
@@ -16,12 +17,13 @@ export type ErasureTrace = 'tombstone' | 'erasedAt'
  */
 export function eraseEntity(activation: Activation, rows: readonly RowWrite[], trace: ErasureTrace): void {
   const { shard, key, guard } = activation
-  const { timeMs, listing, revision, pending, definition } = activation.requireMachine()
+  const { timeMs, listing, revision, pending, definition, incarnations } = activation.requireMachine()
   const writes = [...rows]
   if (pending.wakeAt !== null)
     writes.push({ key: keys.index(key.shard, 'timers', pending.wakeAt, key.id), value: null })
   if (guard.quarantine !== null) writes.push(...suspensionRows(key, null))
   if (trace === 'tombstone') writes.push(...tombstoneRows(key, timeMs))
+  if (incarnations.hasAny) writes.push(...countErasedId(activation, (counts) => incarnations.addTo(counts)))
   shard.failures.onProgress(key.id, null)
 
   const stats = shard.commits.add(writes, listing && { id: key.id, before: listing, after: null })

@@ -4,11 +4,12 @@
  * one watched view, for all watchers that pass the same arguments.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { missingEntityError, requiresEntity } from '../../../model/entity/existence.js'
 import { evaluateLiveView } from '../../../model/entity/live/view.js'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { cloneValue } from '../../../model/entity/values.js'
+import { cloneValue, encode } from '../../../model/entity/values.js'
 import { inputOf, type ViewInvocation } from '../../../model/entity/view.js'
 import type { Respond, ViewCursor, ViewStep, WatchRequest } from '../../base/messages.js'
 import type { ViewFeed } from '../watch/view-feed.js'
@@ -72,9 +73,12 @@ export class LiveViews implements PollRules {
 
   firstSteps(feed: ViewFeed, [, lastFeed]: ViewCursor): ViewStep[] {
     if (this.#state !== null) return [{ position: feed.position, outcome: feed.encoded() }]
+    const { key, machine, shard } = this.#activation
+    if (requiresEntity(shard.definition) && machine?.exists === false)
+      return [{ position: 0, outcome: encode(rejectionOutcome(missingEntityError(key))) }]
     // Watchers without a value keep waiting, because a command may create the entity.
     if (lastFeed === null) return []
-    return [failureStep({ code: 'NOT_FOUND', message: `${entityName(this.#activation.key)} has been deleted` })]
+    return [failureStep({ code: 'NOT_FOUND', message: `${entityName(key)} has been deleted` })]
   }
 
   get #isDeleted(): boolean {

@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../../../client/types.js'
-import { isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
+import { anyOf, exactly, isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isId } from '../../../model/entity/definition.js'
 import type { LogTail } from '../../../model/entity/log-tail.js'
@@ -52,6 +52,7 @@ const isImage = objectOf({
   schemaVersion: isCount,
   backfilled: isCount,
   state: (state) => typeof state === 'object' && state !== null,
+  incarnation: anyOf(exactly(undefined), objectOf({ generation: isCount, count: isCount })),
   timers: listOf(tupleOf(isId, Number.isFinite)),
 })
 

@@ -5,6 +5,7 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
+import { isChange } from '../../../model/entity/commit.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
@@ -47,7 +48,8 @@ export class DurableViews {
   }
 
   record(machine: EntityMachine, { commit }: Step, author: readonly CpuAccount[]): void {
-    if (commit.events === undefined && commit.cause.kind !== 'rebuild') return
+    // A command can create the entity without an event, which ends the `NOT_FOUND` of its views.
+    if (!isChange(commit)) return
     const { feeds } = this.watchers
     const count = feeds.size
     feeds.updateAll(author, (feed) => this.#evaluate(machine, feed))

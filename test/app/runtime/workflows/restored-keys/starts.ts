@@ -66,6 +66,20 @@ const Till = entity(
     timers: { due: (ctx) => ctx.send(pay, id).start('a') },
   },
 )
+/** Numbers its runs like the tutorial's product, so each incarnation uses the same names and inputs. */
+const Stall = entity(
+  'stall',
+  { shards, retention: '1s', initialState: () => ({ count: 0 }), events: { sold: (state) => void state.count++ } },
+  {
+    commands: {
+      open() {},
+      sell(ctx) {
+        ctx.emit('sold')
+        ctx.send(pay, ctx.scopedId(`sale-${ctx.state.count}`)).start('a')
+      },
+    },
+  },
+)
 const Clerk = entity(
   'clerk',
   { shards, initialState: () => ({}), events: {} },
@@ -132,6 +146,19 @@ const expireOthers =
     await Promise.all(upTo(count).map(() => app.invoke(brief, '')))
     await sleep(4_000)
   }
+
+const openStall: Phase = (app) => app.entity(Stall, '1').open()
+const sell: Phase = inTurn((app) => app.entity(Stall, '1').sell(), wait(100))
+const closeStall: Phase = (app) => app.deleteEntity(Stall, '1')
+const untilPurged = wait(4_000)
+
+const purgeOtherStalls: Phase = async (app) => {
+  for (const n of upTo(MANY)) {
+    await app.entity(Stall, `other-${n}`).open()
+    await app.deleteEntity(Stall, `other-${n}`)
+  }
+  await untilPurged(app)
+}
 
 export const REPEATED_STARTS: RestoreCase[] = [
   { title: "a workflow under the caller's id", modules: [], lost: invoke('pay', 'a'), charged: ['a'] },
@@ -213,6 +240,28 @@ export const REPEATED_STARTS: RestoreCase[] = [
     modules: [Till],
     before: (app) => app.entity(Till, '1').billLater(),
     lost: wait(15_000),
+    charged: ['a'],
+  },
+  { title: 'a run under a scoped id', modules: [Stall], before: openStall, lost: sell, charged: ['a'] },
+  {
+    title: 'the runs of two incarnations that both began in the lost history',
+    modules: [Stall],
+    lost: inTurn(sell, closeStall, sell),
+    charged: ['a', 'a'],
+  },
+  {
+    title: 'a run of a new incarnation, if only the restored cluster has purged the one before',
+    modules: [Stall],
+    before: inTurn(openStall, closeStall),
+    lost: sell,
+    after: inTurn(untilPurged, sell),
+    charged: ['a'],
+  },
+  {
+    title: 'a run of a new entity, in a shard that has purged many others since',
+    modules: [Stall],
+    lost: sell,
+    after: inTurn(purgeOtherStalls, sell),
     charged: ['a'],
   },
   {
@@ -317,6 +366,14 @@ export const DIFFERENT_STARTS: RestoreCase[] = [
     lost: (app) => app.entity(Till, '1').billByNumber(arrivals()[0]!),
     charged: ['a', 'b'],
   },
+  ...[wait(0), purgeOtherStalls].map((meanwhile) => ({
+    title: `the first sales of incarnations that are purged after a restore${meanwhile === purgeOtherStalls ? ', with many others' : ''}`,
+    modules: [Stall],
+    before: inTurn(sell, closeStall),
+    lost: wait(0),
+    after: inTurn(...upTo(2).flatMap(() => [meanwhile, untilPurged, sell, closeStall])),
+    charged: ['a', 'a', 'a'],
+  })),
   {
     title: 'one id and input, reused many times',
     modules: [],

@@ -8,18 +8,23 @@
  * names keep theirs, unless their hashes collide or the list overflows. An overflow empties the list and starts the
  * next generation, in which every name has a new ordinal.
  */
-import { hash, type UseCounts } from '../../entity/rows.js'
+import { hash, type UseCounts } from './rows.js'
 
 /** A shard's record holds such a list, and is rewritten by every batch. */
 const RECENT_MAX = 32
-/** A hash of 16 bits cannot identify the person whose run was erased. */
+/** A hash of 16 bits cannot identify the person whose data was erased. */
 const HASH_MASK = 0xffff
 
 export const NO_USES: UseCounts = { generation: 0, recent: [] }
 
-export function ordinalOf({ generation, recent }: UseCounts, name: string): string {
+export function ordinalOf(counts: UseCounts, name: string): string {
+  return `${counts.generation}.${usesOf(counts, name)}`
+}
+
+/** Returns how many uses of the name have been counted in the current generation. */
+export function usesOf({ recent }: UseCounts, name: string): number {
   const nameHash = hash(name) & HASH_MASK
-  return `${generation}.${recent.filter((each) => each === nameHash).length}`
+  return recent.filter((each) => each === nameHash).length
 }
 
 export function withUse({ generation, recent }: UseCounts, name: string): UseCounts {

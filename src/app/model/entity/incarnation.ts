@@ -1,0 +1,82 @@
+/**
+ * Tells apart the entities that have had one id, for `ctx.scopedId` (decision 0180).
+ *
+ * An incarnation lasts from a creation to the next deletion. Incarnations are counted, because a time or a revision would
+ * differ when a creation is repeated after a restore. The entity's log keeps the count, and hands it over to its shard's
+ * `UseCounts` when it is purged. Both yield the same next incarnation, so it does not matter whether the purge comes first.
+ */
+import type { Incarnation, Snapshot, UseCounts } from './rows.js'
+import { NO_USES, usesOf, withUse } from './use-counts.js'
+
+type StoredIncarnations = Pick<Snapshot, 'incarnation' | 'latestIncarnation'>
+
+/** The incarnations of one id, as far as its log knows them. */
+export class Incarnations {
+  /** The shard's counts of purged ids. The owner sets them before each call. */
+  purgedIds = NO_USES
+  readonly #id: string
+  /** See `Snapshot.incarnation`. */
+  #current: Incarnation | undefined
+  /** It is the same object as `#current`, unless a restore has brought back an earlier incarnation. */
+  #latest: Incarnation | undefined
+
+  constructor(id: string, { incarnation, latestIncarnation }: StoredIncarnations = {}) {
+    this.#id = id
+    this.#current = incarnation
+    this.#latest = latestIncarnation ?? incarnation
+  }
+
+  get stored(): StoredIncarnations {
+    return {
+      ...(this.#current && { incarnation: this.#current }),
+      ...(this.#latest && this.#latest !== this.#current && { latestIncarnation: this.#latest }),
+    }
+  }
+
+  /** Whether there is anything to count when the log is purged. */
+  get hasAny(): boolean {
+    return this.#latest !== undefined
+  }
+
+  /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
+  scopedId(name: string, { exists }: { readonly exists: boolean }): string {
+    const incarnation = exists ? this.#current : this.#next()
+    if (incarnation === undefined) return `${this.#id}/${name}`
+    const { generation, count } = incarnation
+    return `${this.#id}/${name}~${generation === 0 ? count : `${generation}.${count}`}`
+  }
+
+  /** Begins the next incarnation. The current step must write a snapshot. */
+  begin(): void {
+    this.#current = this.#next()
+    this.#latest = this.#current
+  }
+
+  /** Continues an earlier incarnation. The current step must write a snapshot. */
+  restore(incarnation: Incarnation | undefined): void {
+    this.#current = incarnation
+    if (incarnation === undefined) return
+    if (this.#latest === undefined || !isBefore(incarnation, this.#latest)) this.#latest = incarnation
+  }
+
+  /** Returns the counts from which a new log of this id begins a later incarnation than any of these. */
+  addTo(counts: UseCounts): UseCounts {
+    const latest = this.#latest
+    let result = counts
+    // The counts of a later generation need no change, whether they have it already or overflow into it.
+    while (result.generation === latest?.generation && usesOf(result, this.#id) < latest.count)
+      result = withUse(result, this.#id)
+    return result
+  }
+
+  #next(): Incarnation {
+    const latest = this.#latest
+    const afterPurged = { generation: this.purgedIds.generation, count: usesOf(this.purgedIds, this.#id) + 1 }
+    if (latest === undefined || isBefore(latest, afterPurged)) return afterPurged
+    return { generation: latest.generation, count: latest.count + 1 }
+  }
+}
+
+function isBefore(a: Incarnation, b: Incarnation): boolean {
+  return a.generation === b.generation ? a.count < b.count : a.generation < b.generation
+}
