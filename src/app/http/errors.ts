@@ -46,7 +46,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
 
 /** These messages may quote an exception, which could reveal entity state or another caller's arguments. */
 const QUOTES_EXCEPTIONS: readonly ErrorCode[] = ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL']
-/** These may quote stored keys, such as that of the user who already has an email address. */
+/** These may quote stored keys, such as the key of the user who already has an email address. */
 const QUOTES_KEYS: readonly ErrorCode[] = ['CONDITION_FAILED', 'CONFLICT', 'DATA_LOSS']
 
 /** Whether the message must be hidden from clients. */

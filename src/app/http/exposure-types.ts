@@ -119,7 +119,9 @@ type EntityMistakes<Target, Parts extends Listed, Checked = Field<Target, 'schem
   | `add schemas: { ${Unchecked<PartsOf<Target>['liveViews'], Parts['liveViews'], Field<Checked, 'live'>>}: [...] } to live`
   | `remove ${Exclude<Parts['options'], EntityOption | 'authorize'>}, which only a workflow takes`
 
-/** Those of the commands or views `Names` that have parameters, but are not among the names `Checked` that have schemas. */
+/**
+ * The commands or views in `Names` that have parameters but no schemas. `Checked` has the names that do have schemas.
+ */
 type Unchecked<Handlers, Names, Checked> = Names extends Checked
   ? never
   : Names extends string

@@ -37,7 +37,7 @@ function expectResponse(result: Response | undefined): Response {
 
 async function sendResponse(exchange: Exchange, response: Response): Promise<void> {
   const headers = new Headers(response.headers)
-  // Only a response that `fetch()` has returned has a URL. The handler is then passing on that of another server.
+  // Only a response that `fetch()` has returned has a URL. The handler is then passing on another server's response.
   if (response.url !== '') for (const name of UPSTREAM_HEADERS) headers.delete(name)
   if (headers.has('vary') && exchange.headers.Vary !== undefined) headers.append('vary', exchange.headers.Vary)
   const reader = response.body?.getReader()

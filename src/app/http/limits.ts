@@ -1,7 +1,10 @@
 const KiB = 1024
 const MiB = 1024 * KiB
 
-/** The limits of a whole server and of a single request. Those of each client are in admission/client-limits.ts. */
+/**
+ * The HTTP server's limits for itself and for a single request. The limits for each client are in
+ * admission/client-limits.ts.
+ */
 export const gatewayLimits = {
   /** Large enough for the largest arguments of a call, encoded in base64. */
   bodyBytesMax: 2 * MiB,

@@ -18,7 +18,7 @@ export class OriginPolicy {
   }
 
   /**
-   * Checks where a request comes from, and adds any CORS headers to those of the response.
+   * Checks where a request comes from, and adds any CORS headers to `response`.
    *
    * @throws HoldfastError `PERMISSION_DENIED`.
    */

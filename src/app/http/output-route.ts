@@ -16,7 +16,7 @@ export async function serveOutput(context: RouteContext, workflow: string): Prom
     await streamOutput(context, workflow)
   } catch (error) {
     // `COMPACTED` means that the requested events have been deleted. As a server error, it would make an EventSource
-    // ask for them again forever, whereas 410 stops it.
+    // ask for them again forever. The status 410 stops it.
     const isGone = error instanceof HoldfastError && error.code === 'COMPACTED'
     throw isGone ? new HttpError(410, error.code, error.message) : error
   }

@@ -198,8 +198,8 @@ export interface HandleOptions {
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
    * Makes a call safe to retry, even from another process. Among all calls with the same key, caller, entity and
-   * command, one runs and all receive its outcome. A call whose arguments differ from those of the one that ran fails
-   * with `INVALID_ARGUMENT`.
+   * command, one runs and all receive its outcome. If a call repeats the key with different arguments, it fails with
+   * `INVALID_ARGUMENT`.
    *
    * Any string works, and is remembered for a day plus the entity's `retention`.
    *
@@ -213,7 +213,7 @@ export interface HandleOptions {
 /** The options common to all modes of `watch`. */
 export interface EntityWatchOptions {
   /**
-   * Resumes after this revision, which is normally that of the last update received.
+   * Resumes after this revision, which normally comes from the last update received.
    *
    * @defaultValue A view starts with its current value, and events start with the next commit.
    */
@@ -403,8 +403,8 @@ export interface App extends WorkflowClient {
     options?: RebuildEntityOptions,
   ): Promise<{ readonly revision: number; readonly state: S }>
   /**
-   * Iterates over the dead-lettered messages that an entity type or a consumer has sent. Those of one sender come in
-   * the order in which they were sent. It needs no running host.
+   * Iterates over the dead-lettered messages that an entity type or a consumer has sent. The messages of one sender
+   * come in the order in which they were sent. It needs no running host.
    *
    * @throws HoldfastError `NOT_FOUND` if the type has never been hosted.
    * @example

@@ -1,6 +1,6 @@
 /**
- * Separates the async context (the `AsyncLocalStorage` values) of user code from that of its callers, and traces
- * unhandled rejections back to the handler that caused them.
+ * Keeps the async context (the `AsyncLocalStorage` values) of callers away from user code. It also traces unhandled
+ * rejections back to the handler that caused them.
  *
  * A *handler* is user code such as a task, a consumer or an HTTP hook. It runs with a `HandlerScope` in its async
  * context, which names it and receives its unhandled rejections.
@@ -25,7 +25,7 @@ const shared = processWide('handlerScopes', {
   onUnhandledRejection,
 })
 
-/** Runs `action` without the caller's `AsyncLocalStorage` values, and with those of `base`. */
+/** Runs `action` with the `AsyncLocalStorage` values of `base` instead of the caller's. */
 export function inCleanContext<T>(action: () => T, base: AsyncContext = root): T {
   // Every call gets its own resource, because `enterWith` stores its value on the current one.
   return base.runInAsyncScope(() => new AsyncResource('holdfast').runInAsyncScope(action))

@@ -1,8 +1,8 @@
 import { HoldfastError } from '../../common/base/errors.js'
 
 /**
- * Next.js evaluates a route's modules again in short-lived workers, under both `next dev` and `next build`. A host there
- * would take shards and tasks, perhaps those of production, and be killed with them.
+ * Next.js evaluates a route's modules again in short-lived workers, under both `next dev` and `next build`. A host
+ * there would take shards and tasks, perhaps from production, and be killed with them.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` in such a worker.
  */

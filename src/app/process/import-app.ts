@@ -1,6 +1,6 @@
 import { isRunnable } from '../model/entity/definition.js'
 
-/** Imports the module of an app, and returns its exports. Those of a CommonJS module are in `module.exports`. */
+/** Imports the module of an app, and returns its exports. A CommonJS module has its exports in `module.exports`. */
 export async function importApp(url: string): Promise<Record<string, unknown>> {
   const namespace: Record<string, unknown> = await import(url)
   const required = namespace['module.exports']

@@ -9,9 +9,9 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 
 /**
- * Starts the guard in the background, and then replaces the shell with the command, which so keeps the shell's pid. The
- * guard ignores signals, waits until the pipe (file descriptor 4) closes, and kills its process group (`kill -9 0`). It
- * closes its copy of the IPC channel (file descriptor 3).
+ * Starts the guard in the background, and then replaces the shell with the command. The command therefore keeps the
+ * shell's pid. The guard ignores signals, waits until the pipe (file descriptor 4) closes, and kills its process group
+ * (`kill -9 0`). It closes its copy of the IPC channel (file descriptor 3).
  */
 const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3>&- & exec "$@" 4<&-`
 /** Forks twice, so that the guard is no child of the command, which may wait until it has no children left. */

@@ -64,7 +64,7 @@ export class Admission implements Ledger {
     return this.#accountOf('address', address && networkOf(address))
   }
 
-  /** The anonymous visitors of one address share one account, which stands in for that of a caller. */
+  /** The anonymous visitors of one address share one account, which takes the place of a caller's account. */
   accountOfClient(caller: string | null, address: string | null): Account<Ticket> {
     if (caller !== null) return this.#accountOf('caller', caller)
     return this.#accountOf('anonymous', address && networkOf(address))
@@ -78,7 +78,7 @@ export class Admission implements Ledger {
 
   /**
    * `name` is null for an unknown address. Behind a framework that tells no addresses, all clients share that account,
-   * so it has no limits, and only those of the server apply.
+   * so it has no limits, and only the server's limits apply.
    */
   #accountOf(scope: Scope, name: string | null): Account<Ticket> {
     const key = `${scope} ${name}`

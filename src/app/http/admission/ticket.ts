@@ -1,7 +1,7 @@
 /**
- * Admission control for one HTTP request or socket. Its *ticket* charges up to three *accounts*, each with a quota: the
- * server's, that of the client's address, and that of the caller. Rates are counted in *calls*, the cost of one small
- * request. If an account runs out of memory or connections, the ticket that holds the most is *evicted* (ended).
+ * Admission control for one HTTP request or socket. Its *ticket* charges up to three *accounts*, each with a quota: one
+ * for the server, one for the client's address, and one for the caller. Rates are counted in *calls*, the cost of one
+ * small request. If an account runs out of memory or connections, the ticket that holds the most is *evicted* (ended).
  */
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Visitor } from '../../model/entity/visitor.js'

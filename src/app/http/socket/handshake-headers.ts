@@ -9,7 +9,10 @@ import { HoldfastError } from '../../../common/base/errors.js'
 
 const PROTOCOL_HEADER = 'sec-websocket-protocol'
 const VERSION_PREFIX = 'holdfast.v'
-/** The headers that are known not to identify a visitor: those of the handshake, the browser, the route and the trace. */
+/**
+ * The headers that are known not to identify a visitor. They describe the handshake, the browser, the route and the
+ * trace.
+ */
 const NEUTRAL_HEADERS = new Set([
   ...['host', 'origin', 'connection', 'upgrade'],
   ...['sec-websocket-key', 'sec-websocket-version', 'sec-websocket-extensions', PROTOCOL_HEADER],

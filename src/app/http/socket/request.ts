@@ -109,7 +109,10 @@ export class SocketRequest {
     else waiter({ body })
   }
 
-  /** Waits for the request's body, and then for those of its `set` messages. It skips to the newest, and ends with null. */
+  /**
+   * Waits for the request's body, and then for the bodies of its `set` messages. It skips to the newest, and ends with
+   * null.
+   */
   nextBody(): Promise<WithBody | null> {
     const unread = this.#unread
     this.#unread = null

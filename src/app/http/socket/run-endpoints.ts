@@ -121,7 +121,7 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   while (!request.signal.aborted && !(await hasSuccessor(request, sent)))
 }
 
-/** An empty list of edits tells the page that its value is that of a run which has ended. */
+/** An empty list of edits tells the page that the run has ended, and that its value is the last one. */
 function sendRunEnded(request: SocketRequest): void {
   request.pushJson('[]', false)
 }

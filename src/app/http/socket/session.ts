@@ -291,7 +291,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   async #sendError({ message: { n, op }, hasOutcome }: SocketRequest, thrown: unknown): Promise<WireError> {
     const error = toWireError(this.#deps.shared, thrown, op)
     const isDenial = !error.isRejection && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(error.code)
-    // The client may have newer credentials than those of the handshake, so it should try again on another socket.
+    // The client may have newer credentials than it sent with the handshake, so it should try again on another socket.
     const hasLoginEnded = isDenial && !(await this.#isLoginValid())
     const isRetryable = hasLoginEnded || error.isRetryable === true
     this.wire.send({ op: 'error', n, error: { ...error, isRetryable, isOutcome: hasOutcome } })
@@ -313,7 +313,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     return new Access(source, { ...endpoint, guard, authenticate })
   }
 
-  /** Each request starts a trace, because that of the handshake would last as long as the socket. */
+  /** Each request starts a trace, because the handshake's trace would last as long as the socket. */
   async #traced(endpoint: Endpoint, answer: () => Promise<WireError | undefined>): Promise<WireError | undefined> {
     const { tracer } = this.#deps
     if (tracer === undefined) return answer()

@@ -20,7 +20,7 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
   const hasValue = message.hasValue === true && request.updates === 0
   const options = { ...target, caller: access.caller, visitor: session.ticket.visitor, hasValue, signal }
   const sender = new EditSender(request, target.isLive)
-  // The first value of a list is read for this watcher, whereas later reads are shared.
+  // The first value of a list is read for this watcher alone, so it is charged for that read. Later reads are shared.
   let isUnpaid = target.isList === true
   try {
     for await (const change of viewPollerOf(app).watch(options)) {

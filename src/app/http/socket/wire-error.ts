@@ -14,7 +14,7 @@ export function toWireError(shared: ServiceState, thrown: unknown, op?: string):
 
 function isRetryable(code: keyof typeof errorCatalogue, op: string | undefined): boolean {
   const isWatch = op === 'watch' || op === 'live' || op === 'watchRun' || op === 'watchList'
-  // A suspension lasts until an operator acts, which only a watch has the time for.
+  // A suspension lasts until an operator acts. Only a watch can wait that long.
   if (code === 'SUSPENDED') return isWatch
   // During a deploy, a page may be newer than its server.
   if (code === 'NOT_FOUND' && (isWatch || op === 'input')) return true

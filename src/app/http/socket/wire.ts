@@ -121,7 +121,7 @@ export class Wire {
     return () => void this.#waiters.delete(waiter)
   }
 
-  /** Queues a message. Those of one turn of the event loop share their frames. */
+  /** Queues a message. The messages from one turn of the event loop share their frames. */
   send(message: ServerMessage): void {
     this.sendJson(JSON.stringify(message))
   }

@@ -1,6 +1,7 @@
 /**
- * A commit is one record in an entity's log: why a step was taken, and all that it did. In memory its cause is a union.
- * The stored form is flat, and only this file converts between the two (decision 0175).
+ * A *commit* is one record in an entity's log. It records one *step*, which is a state transition of the entity (and
+ * not a workflow's step): its *cause*, and all that it did. In memory the cause is a union. The stored form is flat,
+ * and only this file converts between the two (decision 0175).
  */
 
 import { assertNever } from '../../../common/base/assert.js'

@@ -1,4 +1,7 @@
-/** Compares decoded values by content. The order of an object's properties does not matter, but that of a map or set does. */
+/**
+ * Compares decoded values by content. The order of an object's properties does not matter. The order of the items in a
+ * map or set does.
+ */
 
 import { isBuffer } from '../../../client/data/buffers.js'
 import { bytesEqual } from '../../../common/base/bytes.js'

@@ -1,3 +1,5 @@
+/** The sizes, counts and durations that bound an app's hosts and callers, with their defaults. */
+
 const KiB = 1024
 const MiB = 1024 * KiB
 

@@ -5,8 +5,8 @@
  * has *deltas*, which record how the reducers changed the state, and can be applied without running any user code.
  * Without deltas, as for the built-in types, its events must be passed to the reducers again.
  *
- * A *migration* is the user's function that converts a state to the next schema version. A *backfill* needs no such
- * function: it gives fields that were added to `initialState` their initial values, in a state that lacks them.
+ * A *migration* is the user's function that converts a state to the next schema version. A *backfill* is what
+ * `holdfast dev` uses instead: it copies a new field's initial value into the states that were stored earlier.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { needsReducers, type StoredEvent } from './commit.js'

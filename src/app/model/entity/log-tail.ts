@@ -8,7 +8,7 @@ export interface LogTail {
   /** The revision of the last commit. `timeMs` is its timestamp. */
   readonly revision: number
   readonly timeMs: number
-  /** The encoded size of the snapshot. `commitBytes` is that of the commits together. */
+  /** The encoded size of the snapshot. `commitBytes` is the total encoded size of the commits. */
   readonly snapshotBytes: number
   readonly commitBytes: number
 }

@@ -1,3 +1,12 @@
+/**
+ * Turns the *steps* of an entity (its state transitions) into rows. Each step is one *commit* in the entity's log. It
+ * has *deltas*, the changes to the state, or comes with a *snapshot* of the whole state.
+ *
+ * An entity's *pending work* is its timers and undelivered messages. Messages that do not fit into a snapshot go into
+ * *overflow rows*. The shard has two indexes by time. The *timer index* tells a new owner when an entity has work due,
+ * rounded down to a *period*. The *retention index* tells the log cleaner when an entity has commits that expire.
+ */
+
 import { type Commit, type StepDraft, toStoredCommit } from './commit.js'
 import type { EntityDefinition } from './definition.js'
 import type { AppLimits } from './limits.js'
@@ -9,7 +18,10 @@ import { type EntityKey, keys, NO_VALUE, type RowWrite, type Snapshot, type Stor
 import { SnapshotSchedule } from './snapshot-schedule.js'
 import { encode, encodeChecked, encodeStrictly } from './values.js'
 
-/** The entity whose log is written. Every entity in memory has a writer, which saves space by not holding these. */
+/**
+ * The entity whose log is written. It is passed to each method, and not kept in the writer, which saves memory for
+ * every loaded entity.
+ */
 export interface LoggedEntity {
   readonly definition: EntityDefinition
   readonly key: EntityKey
@@ -41,7 +53,7 @@ export class LogWriter {
     return this.#revision
   }
 
-  /** The next commit gets no earlier timestamp than this. It is that of the last commit, if there is one. */
+  /** The next commit gets no earlier timestamp than this. It is the last commit's timestamp, if there is one. */
   get timeMs(): number {
     return this.#timeMs
   }
@@ -107,6 +119,7 @@ export class LogWriter {
     if (needsSnapshot || commit.deltas === null) this.snapshots.require(limits)
     this.snapshots.onCommit(value.length)
 
+    // A commit without effects, such as the record of a failed call, must succeed even if the snapshot does not fit.
     const mayFail = hasEffects || isFirst || needsSnapshot
     const snapshot = isStale ? null : this.#maybeSnapshot(entity, mayFail)
     if (snapshot !== null) rows.push({ key: keys.snapshot(key, revision), value: snapshot })
@@ -123,7 +136,10 @@ export class LogWriter {
     return { key: keys.snapshot(key, this.#revision), value, dedupKey: `snapshot ${this.#revision} ${key.id}` }
   }
 
-  /** Encodes a commit. A snapshot replaces deltas that are larger than it would be, or that do not fit into the row. */
+  /**
+   * Encodes a commit. If its deltas are larger than a snapshot would be, or do not fit into the row, they are set to
+   * null. The commit then gets a snapshot instead.
+   */
   #encodeWithinLimit(commit: Commit, limits: AppLimits): Uint8Array {
     if (commit.deltas) {
       const deltaBytes = commit.deltas.reduce((sum, { length }) => sum + length, 0)
@@ -178,7 +194,7 @@ export class LogWriter {
   }
 }
 
-/** The messages in a snapshot have a limit of their own, and do not count toward that of the state. */
+/** The messages in a snapshot have a limit of their own, and do not count toward the state's limit. */
 function encodeSnapshot(entity: LoggedEntity): Uint8Array {
   const snapshot = withoutOverflow(entity.storedSnapshot())
   return encodeChecked('the state', snapshot, entity.limits, encodeStrictly, entity.pending.inlineMessageBytes)

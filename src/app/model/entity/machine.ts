@@ -1,3 +1,15 @@
+/**
+ * Runs the handlers of one entity, and turns what they do into rows for the store.
+ *
+ * A *step* here is one state transition of an entity, and not a workflow's step. It becomes one *commit* in the
+ * entity's log, numbered by its *revision*. A log's *tail* is its latest snapshot and the commits after it. A machine
+ * is *stale* if a failed handler has left changes in memory that the log does not have.
+ *
+ * The *outbox* holds the entity's undelivered messages. A *gate* tells which of their receivers are too far behind to
+ * be sent more. A *listing* is what the shard's indexes of runs say about an entity. *Live state* is a second state,
+ * which a periodic *tick* changes without commits, and which is saved now and then as a *checkpoint*.
+ */
+
 import { formatArgument } from '../../../common/base/arguments.js'
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -72,7 +84,9 @@ export interface Call {
   readonly traceparent?: string
   /** Whether the outcome is kept as a receipt, or the call only releases an earlier one. See receipts.ts. */
   readonly receipt?: 'keep' | 'release'
+  /** Set if the call comes from an HTTP or socket client. It has that client's quotas. */
   readonly visitor?: Visitor
+  /** Set if the call was authorized for one particular workflow run, and must not reach another with the same id. */
   readonly expectedRun?: ExpectedRun
 }
 
@@ -107,14 +121,17 @@ export class EntityMachine {
   readonly definition: EntityDefinition
   readonly key: EntityKey
   readonly limits: AppLimits
-  /** See `Snapshot.createdRevision`. */
+  /** The revision at which the entity was created, or null if it does not exist. See `Snapshot.createdRevision`. */
   createdRevision: number | null = null
   /** See `Snapshot.lastRestore`. */
   lastRestore: Snapshot['lastRestore']
   incarnations!: Incarnations
-  /** See `Sender.driverData`. */
+  /** What the shard's driver has provided for the current call. See `Sender.driverData`. */
   driverData: unknown
-  /** See `ShardIndexes.inService`. Null unless the machine runs on its shard's owner. */
+  /**
+   * The indexes that each step must keep up to date (see `ShardIndexes.inService`). Null unless the machine runs on its
+   * shard's owner.
+   */
   shardIndexes: { readonly inService: readonly IndexSpec[] } | null = null
   readonly #log = new LogWriter()
   #state!: EntityState
@@ -203,7 +220,7 @@ export class EntityMachine {
     return this.#listing
   }
 
-  /** See `Snapshot.activeAt`. */
+  /** The time of the entity's last activity, from which `expireAfter` counts. See `Snapshot.activeAt`. */
   get activeAt(): number {
     return this.#activeAt
   }
@@ -212,7 +229,10 @@ export class EntityMachine {
     return this.#state.indexEntries
   }
 
-  /** Whether the state may come from a migration whose result is not stored, so that other code may load another. */
+  /**
+   * Whether the state may come from a migration whose result is not stored yet. Another release could then load a
+   * different state from the same log.
+   */
   get isMigratedInMemory(): boolean {
     return this.#state.isMigratedInMemory
   }
@@ -228,7 +248,7 @@ export class EntityMachine {
     return this.#state.frozen?.hasCopy ? 2 * bytes : bytes
   }
 
-  /** See `EntityState.pack`. */
+  /** Saves memory by keeping the state only in encoded form, until it is next needed. */
   pack(): void {
     try {
       this.#state.pack()
@@ -238,12 +258,12 @@ export class EntityMachine {
     }
   }
 
-  /** See `evaluateQuery`. */
+  /** Evaluates a view for a query, and returns the encoded outcome. */
   view(call: ViewCall): Uint8Array {
     return evaluateQuery(this, this.#state, call)
   }
 
-  /** See `evaluateWatch`. */
+  /** Evaluates a view for its watchers. `previous` is the value that they last got. */
   watchedView(call: ViewCall, previous: unknown): Outcome {
     return evaluateWatch(this, this.#state, call, previous)
   }
@@ -326,14 +346,15 @@ export class EntityMachine {
   get timerIndexUpdateAtMs(): number {
     const { timerIndexPeriodMs } = this.limits
     const atMs = this.#pending.timerIndexUpdateAtMs(timerIndexPeriodMs)
+    // Zero means that an update is due at once, so it gets no offset.
     return atMs === 0 ? 0 : atMs + Math.floor((timerIndexPeriodMs * this.key.shard.number) / this.definition.shards)
   }
 
-  // The steps, by their cause. Those of operators are in repairs.ts.
+  // The steps, by their cause. The steps that operators take are in repairs.ts.
 
   /**
-   * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
-   * retry of the call finds the same outcome.
+   * Runs a command. Rejections and failures also produce a commit, for two reasons. A commit succeeds only if this host
+   * still owns the shard, and a retry of the call finds the same outcome in the log.
    */
   call(
     { id, issuedAt, name, caller, args, traceparent }: Call,
@@ -345,6 +366,7 @@ export class EntityMachine {
     const draft = this.beginStep({ kind: 'call', call }, Math.max(nowMs, issuedAt))
     const { commit } = draft
     if (traceparent !== undefined) commit.traceparent = traceparent
+    // Identifies this call, so that an object which it shares with other calls can be detected.
     const owner = Symbol()
     try {
       const command = handlerOf(this.definition, 'commands', name)
@@ -520,6 +542,7 @@ export class EntityMachine {
   }
 
   #abortStep({ commit }: StepDraft): void {
+    // Reducers run as soon as their events are emitted, so they have already changed the state.
     if (commit.events !== undefined) this.#isStale = true
     // The first commit needs a snapshot whatever its outcome, so restore the initial state.
     if (this.revision === 0) this.#reset()
@@ -543,7 +566,8 @@ export class EntityMachine {
       const change = expiryTimerChange(this, commit)
       if (change !== null) addTimerChange(commit, change)
     }
-    // Housekeeping, such as an expiry timer that fires early, acknowledges nothing that depends on the migration.
+    // Store a migrated state only once somebody may depend on it. Until then, the deploy can be rolled back.
+    // Housekeeping, such as an expiry timer that fires early, does not count.
     if (this.#state.isMigratedInMemory && (isActivity(commit.cause) || commit.events !== undefined)) {
       this.#state.keepMigration()
       draft.needsSnapshot = true
@@ -564,7 +588,8 @@ export class EntityMachine {
     const wasStale = this.#isStale
     if (commit.events !== undefined) this.#state.keepChanges()
     if (isActivity(commit.cause)) this.#activeAt = commit.timeMs
-    // The writer applies the commit to the pending work before it knows whether the rows fit.
+    // The writer applies the commit to the pending work before it knows whether the rows fit. So the machine must be
+    // left stale if `append` throws.
     this.#isStale = true
     this.#log.append(this, draft, wasStale)
     this.#isStale = wasStale
@@ -580,8 +605,8 @@ export class EntityMachine {
   }
 
   /**
-   * Even a type without a live state may have a checkpoint, from an earlier release. It would be stale if a later one
-   * added `live` again. Deleting it blindly, once per load, is cheaper than looking for it.
+   * Even a type without a live state may have a checkpoint, from an earlier release. A later release that added `live`
+   * again would load that outdated checkpoint. Deleting it blindly, once per load, is cheaper than looking for it.
    */
   #maybeDeleteCheckpoint({ commit, rows }: StepDraft): void {
     const { isUserCode, presence, live } = this.definition

@@ -4,7 +4,7 @@ import { type EntityDefinition, isId } from './definition.js'
 import { type EntityKey, entityName, keys, type MessageContent, type RowKey } from './rows.js'
 import { encode } from './values.js'
 
-/** Identifies a message among those of its sender: the commit that sent it, and its index in that commit. */
+/** Identifies a message among all the messages of its sender: the commit that sent it, and its index in that commit. */
 export interface MessagePosition {
   readonly revision: number
   readonly position: number
@@ -30,8 +30,7 @@ export function addMessage(
   // If an earlier log with this id may have had the same revisions, only the timestamp keeps the message id unique.
   const sender = definition.log.reusesRevisions ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
   const id = `${sender}#${revision}.${commit.sends.length}`
-  // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
-  // size.
+  // The message contains its own size. Measure it with a placeholder that takes as many bytes as any real size would.
   const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
   const traceparent = definition.traceparentOf?.(state) ?? commit.traceparent
   if (traceparent !== undefined) Object.assign(message, { traceparent })

@@ -90,7 +90,10 @@ export type RunIndexEntry =
   | readonly ['label', label: string, status: string, ms: number, id: string, ...otherLabels: string[]]
   | readonly ['busy', key: string, id: string]
 
-/** See use-counts.ts. `recent` has a short hash for each use that was counted in this generation. */
+/**
+ * Counts how often ids have been used (see use-counts.ts). `recent` has a short hash for each use that was counted in
+ * this generation.
+ */
 export interface UseCounts {
   readonly generation: number
   readonly recent: readonly number[]
@@ -159,7 +162,7 @@ export interface PendingMessage extends Message {
   readonly traceparent?: string
   /** See `Call.receipt`. */
   readonly receipt?: 'keep' | 'release'
-  /** For a message of a workflow run, the index of the step that waits for it. */
+  /** For a message of a workflow run, the number of the workflow step that waits for it. */
   readonly node?: number
 }
 

@@ -36,8 +36,9 @@ export function expectRoomToSend(sender: SendingEntity, gate: SendGate, { sends 
 }
 
 /**
- * Returns the error for a call to an entity whose outbox exceeds its hard limit. If the gate says that the caller can wait
- * without risking a deadlock, it is told to. Any other call fails, which stops a runaway cycle of messages.
+ * Returns the error for a call to an entity whose outbox exceeds its hard limit. If the gate says that the caller can
+ * wait without risking a deadlock, the error tells it to wait. Any other call fails, which stops a runaway cycle of
+ * messages.
  */
 export function outboxExhaustedError({ limits, pending }: SendingEntity, gate: SendGate | undefined): Error {
   const fullest = pending.queues.fullest()

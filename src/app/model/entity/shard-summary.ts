@@ -1,3 +1,11 @@
+/**
+ * The totals that are stored in a shard's *record*, the row that names its owner and that every batch rewrites.
+ *
+ * A workflow run's *listing* is what the indexes of runs need to know about it: its status, its labels, its *root* (its
+ * topmost ancestor), and a `busyKey` while it has tasks to execute. A *step* here is a state transition of an entity.
+ * `StoredShardSummary` in rows.ts documents the fields.
+ */
+
 import { readinessWrites } from './indexes/rows.js'
 import type { AppLimits } from './limits.js'
 
@@ -17,6 +25,7 @@ export interface ListingChange {
 /** The most index rows that a listing change can write: a delete and a put in each index of runs. */
 export function indexRowsMaxOf({ before, after }: ListingChange): number {
   const descendantRows = before?.root === after?.root ? 0 : 2
+  // The 4 is for the status index and the index of busy runs.
   return 4 + descendantRows + (before?.labels?.length ?? 0) + (after?.labels?.length ?? 0)
 }
 
@@ -112,7 +121,10 @@ export class ShardSummary {
     return { ...common, counts: Object.fromEntries(this.#counts), bufferedEntries }
   }
 
-  /** Returns the rows that tell readers what the next batch's record says about the readiness of indexes. */
+  /**
+   * A declared index is *ready* in a shard once it has entries for all of the shard's entities. Readers learn that from
+   * a separate row. Returns the writes of those rows for the indexes whose readiness has changed since the last batch.
+   */
   takeReadinessRows(): RowWrite[] {
     const before = this.#readyIndexes
     const after = this.indexes?.ready ?? before
@@ -136,7 +148,8 @@ export class ShardSummary {
     const write = (entryId: string, entry: RunIndexEntry, value: Uint8Array | null) => {
       rows.set(entryId, { key: keys.index(this.#shard, entry[0], ...entry.slice(1)), value })
     }
-    // Puts and deletes of an entry alternate, so two writes to the same entry in one batch cancel out.
+    // Replaces `old` with `entry`. An old entry that is still buffered is just dropped, and a short-lived new one is
+    // buffered. Puts and deletes of an entry alternate, so two writes to the same entry in one batch cancel out.
     const replace = (old: RunIndexEntry | null, entry: RunIndexEntry | null, isShortLived: boolean) => {
       const [oldEntryId, entryId] = [old && entryIdOf(old), entry && entryIdOf(entry)]
       if (oldEntryId === entryId) return
@@ -161,6 +174,7 @@ export class ShardSummary {
       this.#count(before, -1)
       this.#count(after, 1)
     }
+    // Write out the buffered entries that are old or too many, as far as the room that the batch has reserved allows.
     const rowsMax = listingChanges.reduce((sum, change) => sum + indexRowsMaxOf(change), 0)
     for (const [entryId, buffered] of this.#buffered) {
       const isDue =

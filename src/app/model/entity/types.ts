@@ -86,8 +86,9 @@ export interface Context<S, E> {
   /** The cluster's time in milliseconds since the Unix epoch. Never decreases for one entity. */
   readonly nowMs: number
   /**
-   * The names of the callers who are present, in the order in which they connected. It includes the caller of
-   * `onConnect`, but not that of `onDisconnect`. Reading it throws if the entity has no option `presence`.
+   * The names of the callers who are present, in the order in which they connected. In `onConnect` it already includes
+   * the caller who has come. In `onDisconnect` it no longer includes the one who has left. Reading it throws if the
+   * entity has no option `presence`.
    */
   readonly present: ReadonlySet<string>
   /** Records an event and applies its reducer immediately. The data is one value, such as an object, and is copied. */

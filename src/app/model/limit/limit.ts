@@ -77,8 +77,8 @@ export function isLimit(value: unknown): value is LimitDefinition {
 }
 
 /**
- * Validates the value of a `limit` option, and returns its stored form, or undefined if it names no limit. Those of
- * `inherited` that it does not name apply as well.
+ * Validates the value of a `limit` option, and returns its stored form, or undefined if it names no limit. The limits
+ * in `inherited` apply as well, unless the option names them too.
  *
  * @throws HoldfastError `INVALID_ARGUMENT`.
  */

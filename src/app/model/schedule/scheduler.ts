@@ -41,7 +41,7 @@ export const OPERATOR_COMMANDS: readonly string[] = Object.keys(operatorCommands
 
 export const schedulerCommands = {
   ...defineCommands({
-    /** Stores a host's schedules. `generation` is that of the host's deploy, or 0 for a self-managed host. */
+    /** Stores a host's schedules. `generation` is the number of the host's deploy, or 0 for a self-managed host. */
     register: command<{ generation: number; definitions: readonly Schedule[] }>({ generation: 0, definitions: 1 }),
   }),
   ...operatorCommands,

@@ -22,7 +22,7 @@ export async function openTracer(app: string, logger: Logger = silentLogger): Pr
     startSpan(name, { kind, parent, attributes }) {
       const remote = parse(parent)
       const options = { kind: api.SpanKind[kind], attributes: { 'holdfast.app': app, ...attributes } }
-      // Never use the active context: requests are batched, so it may be that of an unrelated caller.
+      // Never use the active context: requests are batched, so it may belong to an unrelated caller.
       const span = tracer.startSpan(name, options, remote ? trace.setSpanContext(ROOT_CONTEXT, remote) : ROOT_CONTEXT)
       const traceparent = format(span.spanContext())
       // Only the placeholder for a missing SDK makes spans without ids. A program may register its SDK until now.

@@ -28,7 +28,7 @@ interface IsolationOptions extends Partial<LoadRequest['app']> {
 export async function openSubprocessPool(db: Holdfast, options: IsolationOptions): Promise<SubprocessPool | undefined> {
   const { name, timeout, insecure, tracing, modules, isolatedModule, hostMemoryMb } = options
   // A subprocess has imported `isolatedModule`, and that module calls `createApp` with definitions. The host puts the
-  // module's name in front of this message, which is what its "it" refers to.
+  // module's name in front of this message, so "it" means the module.
   if (modules.length > 0 && IS_SUBPROCESS in globalThis)
     throw new HoldfastError(
       'INVALID_ARGUMENT',

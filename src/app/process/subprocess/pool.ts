@@ -53,7 +53,7 @@ export class SubprocessPool implements TaskIsolation {
     const { signal, log, progress, write, db: _db, app: _app, ...fields } = context
     const reused = this.#takeIdle(task.id)
     const subprocess = reused ?? this.#spawn(task)
-    // A deployed host labels each log line with the run and task in the async context, so keep that of this attempt.
+    // A deployed host labels each log line with the run and task in the async context, so keep this attempt's context.
     subprocess.onNotice = AsyncResource.bind((notice: Notice) => {
       if (notice.kind === 'log') log[notice.level](notice.text, notice.fields)
       else if (notice.kind === 'progress') progress(notice.value && decode(notice.value))

@@ -160,7 +160,7 @@ export interface LeaseInput {
 }
 
 export interface RenewedLease {
-  /** Identifies the lease among those of its server. */
+  /** Identifies the lease among the leases of its server. */
   readonly id: number
   readonly caller: string
   readonly input: LeaseInput | null
@@ -257,7 +257,7 @@ export type RunRequest =
   /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
 
-/** The reply to a `result` request, if the result is large. `size` is that of the whole encoded result. */
+/** The reply to a `result` request, if the result is large. `size` is the size of the whole encoded result. */
 export interface ResultChunk extends LargeValue {
   readonly size: number
   readonly chunk: Uint8Array
@@ -300,8 +300,8 @@ export type WorkerRequest =
   | { readonly op: 'run'; readonly job: Job }
   /**
    * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
-   * After `abort` the worker forgets the job, whereas after `cancel` it reports when the handler has ended. `wake`
-   * tells the job of a workflow function that its run has new work for it.
+   * After `abort` the worker forgets the job. After `cancel` it reports when the handler has ended. `wake` tells the
+   * job of a workflow function that its run has new work for it.
    */
   | { readonly op: 'follow' | 'abort' | 'cancel' | 'wake'; readonly name: string }
   | { readonly op: 'list'; readonly type: string; readonly shard: number }

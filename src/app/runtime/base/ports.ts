@@ -129,7 +129,9 @@ export interface AppPorts {
   readonly tracer?: Tracer | undefined
   /** Without it, as in the simulator, isolated tasks run in this process. */
   readonly isolation?: TaskIsolation | undefined
-  /** The generation of the deploy that a runner started this host for. Undefined on a self-managed host. */
+  /**
+   * If a runner has started this host for a deploy, this is the deploy's generation. Undefined on a self-managed host.
+   */
   readonly generation?: number | undefined
   /** The name that a runner has given this host. Undefined on a self-managed host. */
   readonly hostName?: string | undefined
@@ -148,6 +150,6 @@ export interface LogFields {
   /** `WORKFLOW/ID` */
   readonly run: string
   readonly task: string
-  /** For a child run, its topmost ancestor. Users know that run's id, whereas a child's is generated. */
+  /** For a child run, its topmost ancestor. Users know that run's id, but not the generated id of a child. */
   readonly root?: string
 }

@@ -191,7 +191,7 @@ function parseIdempotencyKey(text: string): IdempotencyKey {
  * Returns the id by which an entity recognizes the retries of a call. `scope` names the caller and the command.
  *
  * With a time in the key, the entity can look for the call in its log from that time on. Without one, it must store a
- * record of the call, which the prefix asks for.
+ * record of the call. The prefix tells it to do so.
  */
 export function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
   if (issuedAt !== undefined) return `${IDEMPOTENT_CALL_PREFIX}${scope}/${text}`

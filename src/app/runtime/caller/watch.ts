@@ -1,3 +1,5 @@
+/** The caller's side of watching an entity: it turns repeated long polls into a stream of values or events. */
+
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { EntityWatchOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'

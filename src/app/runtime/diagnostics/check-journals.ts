@@ -16,7 +16,7 @@ interface StoredRound {
 }
 
 /**
- * Checks that the journals of a shard belong to its runs, and that those of unfinished runs are complete.
+ * Checks that the journals of a shard belong to its runs, and that each unfinished run has a complete journal.
  *
  * A *journal* lists the outcomes that a workflow function has received in one *round*, which is the part of a run
  * between two calls of `continueAsNew`. An outcome that is too large for its entry is *spilled* to a row of its own.

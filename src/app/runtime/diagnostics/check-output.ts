@@ -43,7 +43,7 @@ export class OutputCheck {
     }
   }
 
-  /** Call this once a run's log has been read. `revision` is that of its last commit. */
+  /** Call this once a run's log has been read. `revision` is the log's last revision. */
   addLog(id: string, revision: number, run: RunState | undefined): void {
     const stream = this.#streams.get(id)
     if (stream === undefined) return

@@ -272,8 +272,8 @@ class AppImpl implements App {
     }
     await this.#publish()
     await router.directory.poll()
-    // A host has learned the cluster's time from its heartbeat, whereas a caller needs a write of its own. Ignore a
-    // failure of that write: a store that rejects writes may still serve queries.
+    // A host has learned the cluster's time from its heartbeat. A caller has no heartbeat, and so needs a write of its
+    // own. Ignore a failure of that write: a store that rejects writes may still serve queries.
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     else await this.#hosting.owner.indexRegistrar.register()
     router.setLocal(this.#hosting?.owner ?? null)

@@ -204,6 +204,7 @@ export class ShardOwner implements LocalHost, ShardHost {
       this.#unchecked.add(slot)
       return this.#onReleased()
     }
+    // If a newer version of the type has taken the shard, hosts with older versions must no longer be assigned to it.
     if (error instanceof FencedError) this.router.raiseMinVersion(type, index, error.record?.schemaVersion ?? 1)
     else logger.log('error', `shard ${index} of ${type} was unloaded after an error: ${messageOf(error)}`, { error })
     const nowMs = clock.monotonicMs()
@@ -211,9 +212,9 @@ export class ShardOwner implements LocalHost, ShardHost {
     slot.lostMs = nowMs
     slot.claimableMs = nowMs + backoffMs(random, slot.losses, CLAIM_BACKOFF)
     slot.losses++
-    // A check may claim the shard again. Two hosts that cannot reach each other both consider the shard theirs, and
-    // would keep taking it from each other just to fire its timers. So after losing it, only the top-ranked host
-    // checks.
+    // `#check` may claim the shard again. But two hosts that cannot reach each other both consider the shard theirs,
+    // and would keep taking it from each other just to fire its timers. So after losing it, only the host that ranks
+    // first for the shard checks it again.
     if (!(error instanceof FencedError) || this.router.ranking(type, index)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
   }
@@ -236,7 +237,10 @@ export class ShardOwner implements LocalHost, ShardHost {
     cancel()
   }
 
-  /** Returns what can take the shard's requests: the shard, or the handover that ends with claiming it. */
+  /**
+   * Returns the object that takes the shard's requests. Before the claim, that is a *handover*, which asks the previous
+   * owner to release the shard and then claims it.
+   */
   #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {
     if (slot.shard !== null) return slot.shard
     slot.incoming ??= new IncomingHandover(this, slot.key, () => {
@@ -311,8 +315,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     const claimIfAssigned = () => {
       if (isAssignedHere()) this.#ensureClaimed(slot)
     }
-    // Built-in entities have work even without calls or timers. A consumer always has. A limiter's shard has once it
-    // has been claimed before, and a workflow's shard once its record counts runs.
+    // Built-in entities can have work even without calls or timers. A consumer's shard always has work. A limiter's
+    // shard has work if it has ever been claimed, and so has a record. A workflow's shard has work if it has runs.
     const hasDriverWork = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
     // `failures` counts entities that cannot make progress: this host may have the code that fixes them, and finds out
     // by trying. `frozenRuns` is left by a restore, and has to be cleaned up by an owner.

@@ -45,7 +45,7 @@ export async function registerEntityType(
     ports.db.getEntry<EntityTypeRow>(key),
     category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
   ])
-  // A deleted consumer may have had this name. Its remaining rows must not become those of the new type.
+  // A deleted consumer may have had this name. Its remaining rows must not be inherited by the new type.
   if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
   // An unregistered type counts as version 0, so it passes the comparisons below, and its row is written.
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
@@ -186,7 +186,7 @@ export async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEnti
 
 /**
  * Finds the members of an entity type. The state's fields come from calling `initialState` with a made-up id. That
- * state is also passed to `recordInitialState`, which has to see it before any reducer of this host has run.
+ * state is also passed to `recordInitialState`, which must be called before any reducer of this host has run.
  */
 function membersOf({
   initialState,

@@ -1,3 +1,15 @@
+/**
+ * One entity in the memory of the host that owns its shard.
+ *
+ * A *step* here is one state transition of the entity, and not a workflow's step. The *machine* runs the handlers and
+ * produces the steps. The shard's *driver* is the extra logic of a built-in type, such as dispatching a run's tasks. A
+ * *sweep* is the host's periodic maintenance, which also evicts unused entities.
+ *
+ * A *suspended* entity runs no code at all. A *quarantine* is milder: it restricts only the inputs that have blocked a
+ * host before. A *lease* shows that a caller is still watching, and so is *present*. *Live state* is a second state
+ * that changes without commits, and is saved now and then as a *checkpoint*.
+ */
+
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectLoadable } from '../../model/entity/loadable.js'
@@ -58,7 +70,7 @@ export interface ParentShard extends ShardServices {
 interface LoadingEntity {
   readonly kind: 'loading'
   readonly waiting: (() => void)[]
-  /** Whether the load before has failed. Repeated failures are not logged. */
+  /** Whether the previous load has failed. Repeated failures are not logged. */
   readonly isRetry: boolean
 }
 
@@ -73,7 +85,10 @@ export interface LoadedEntity {
 interface FailedEntity {
   readonly kind: 'failed'
   readonly failure: Failure
-  /** Set for a provisional suspension. Nothing tells this host when it expires, so every sweep loads the entity again. */
+  /**
+   * Set for a *provisional* suspension, which is one that expires by itself. Nothing tells this host when it expires,
+   * so every sweep loads the entity again.
+   */
   readonly isProvisional?: boolean
 }
 
@@ -98,7 +113,10 @@ export class Activation implements ActiveEntity {
   readonly live: LiveLoop | null
   /** The last revision that the store has acknowledged. */
   committed = 0
-  /** Whether it has had a call that an earlier owner may have run without committing it. */
+  /**
+   * Whether the entity has had a call that was issued before this host claimed the shard. An earlier owner may have run
+   * such a call without committing it.
+   */
   hasCallFromBeforeClaim = false
   /** The monotonic time of the first sweep after the entity's last use. Infinity if it was used since the last sweep. */
   usedMs = Number.POSITIVE_INFINITY
@@ -166,12 +184,15 @@ export class Activation implements ActiveEntity {
     return machine === null || (machine.revision === this.committed && machine.pending.present.size === 0)
   }
 
-  /** Leases count too: a host that kept taking them after losing the shard would hide them from the real owner. */
+  /**
+   * Whether anybody watches the entity. Leases count as watchers, so that the host keeps checking that it owns the
+   * shard. Otherwise a former owner could go on accepting leases, and the real owner would never see them.
+   */
   get isWatched(): boolean {
     return this.#watchers !== null || this.presence?.hasLeases === true || this.live?.views.watchers.isWatched === true
   }
 
-  /** See `CallDeduplicator.holdsLog`. */
+  /** Whether the log must not be trimmed now, because it is needed to deduplicate the retry of a refused call. */
   get holdsLog(): boolean {
     return this.#deduplicator?.holdsLog === true
   }
@@ -236,7 +257,10 @@ export class Activation implements ActiveEntity {
     return machine
   }
 
-  /** `author` names the accounts that pay for the CPU time of the views that the step changes. */
+  /**
+   * Adds a step to the shard's next batch, and tells the driver, the indexes and the watchers about it. The step may
+   * make watched views run again. `author` names the accounts that pay for that CPU time.
+   */
   record(machine: EntityMachine, step: Step, author = NO_ACCOUNTS): void {
     const { shard } = this
     this.markUsed()
@@ -324,7 +348,7 @@ export class Activation implements ActiveEntity {
     }
   }
 
-  /** Brings the entity's index entries up to date for a build. No load may be in progress. */
+  /** Brings the entity's index entries up to date, for an index that is being built. No load may be in progress. */
   reindex(): void {
     if (this.#phase.kind === 'loaded') return this.#entries.reconcile(this.#phase.machine)
     this.#entries.onUnloadable(this.key.id, this.loadFailure.message)
@@ -361,9 +385,13 @@ export class Activation implements ActiveEntity {
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
   }
 
-  /** Periodic maintenance, called every `recentCallsMs`. For `retained`, see `FeedTable.sweep`. */
+  /**
+   * Periodic maintenance, called every `recentCallsMs`. It adds the size of the updates that are kept for watchers to
+   * `retained`.
+   */
   sweep(nowMs: number, retained: { bytes: number }): void {
     const phase = this.#phase
+    // A use sets `usedMs` to Infinity, so this means "used since the last sweep".
     const wasUsed = this.usedMs > nowMs
     if (wasUsed) this.usedMs = nowMs
     if (phase.kind === 'loaded') phase.deduplicator.sweep(phase.machine)

@@ -13,9 +13,11 @@ const KEY_BYTES = 64
 
 interface Batch extends BatchStats {
   readonly rows: RowWrite[]
-  /** The room that is reserved for the rows of `listingChanges`. */
+  /** The number of rows that are reserved for updating the indexes of runs, as `listingChanges` requires. */
   listingRows: number
-  /** Maps each `dedupKey` to its position in `rows`. */
+  /**
+   * Maps each `dedupKey` to its position in `rows`. A later write with the same `dedupKey` replaces the earlier one.
+   */
   positions: Map<string, number> | null
   bytes: number
   /** The monotonic time at which the batch got its first rows. */
@@ -30,7 +32,8 @@ interface CommitBatcherEvents {
 }
 
 /**
- * Writes a shard's steps to the store with group commit: one batch is in flight while new steps collect in the next.
+ * Writes the *steps* (state transitions) of a shard's entities to the store with group commit: one batch is in flight
+ * while new steps collect in the next.
  *
  * It also acts as an output gate, as in Cloudflare's Durable Objects: any reply, message or update that could reveal an
  * uncommitted step is held back with `afterCommit`.

@@ -46,7 +46,7 @@ export interface ShardDriver<Entity> {
   refusalOf?(machine: EntityMachine, call: Call): Outcome | null
   /** Returns what the command of the next call gets as `Sender.driverData`. */
   dataForCall?(entity: Entity): unknown
-  /** Returns those of a call's arguments that a retry with the same idempotency key must repeat. By default it is all. */
+  /** Returns the arguments that a retry with the same idempotency key must repeat. By default it is all. */
   essentialArguments?(call: Call, values: readonly unknown[]): readonly unknown[]
 
   /** Set if the entities limit their own outboxes. `Backpressure` then undoes none of their steps. */

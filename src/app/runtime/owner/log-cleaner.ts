@@ -3,6 +3,10 @@
  * Workflow runs keep their whole log, and are erased by `startRetention` instead. Only their idempotency records and
  * tombstones expire here.
  *
+ * To *trim* a log is to delete its old commits, and to *purge* it is to delete all of it. An *idempotency record* keeps
+ * the outcome of a call for its retries. A *tombstone* records that a log was erased early. A consumer that has not
+ * read some commits yet has a *hold* on them, which delays their deletion.
+ *
  * Every commit that can expire is covered by an entry in its shard's retention index. So the cleaner finds entities that
  * nobody calls any more, and its work depends on the rate of commits, not on the number of entities.
  */
@@ -49,11 +53,14 @@ export function startLogCleaner(shard: CleanedShard): () => void {
   const { clock, limits, logger, random } = shard.host.ports
   const { summary } = shard.fence
   const { expireAfterMs } = shard.definition
+  // The summary promises that every entity has an expiry timer of at most this duration. That holds at once for an
+  // empty shard, or for a longer duration. A shorter one needs `backfillExpiry` first.
   if (summary.lastCommitAt === 0 || expireAfterMs > summary.expireAfterMs) summary.expireAfterMs = expireAfterMs
   // The jitter keeps the shards of a host from being cleaned at the same time.
   const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
   const pass = async () => {
-    // This is taken before the holds are read, so a consumer that they lack needs no commit that the pass deletes.
+    // Take the time before reading the holds. A consumer that is created after that read is missing from them, but it
+    // does not need any commit that had already expired at this time.
     const startedMs = shard.nowMs()
     try {
       await maybeDropFrozenCounts(shard)
@@ -192,6 +199,7 @@ class CleaningPass {
       rows.push(...(kept === undefined ? page : page.slice(0, page.indexOf(kept))))
       // The log must start with a snapshot whose commit has expired. That commit proves to `searchEarlierCalls` that
       // no call within the retention is missing.
+      // The last row is left out, because a snapshot there belongs to a commit that is not known to have expired.
       const lastSnapshotAt = rows.slice(0, -1).findLastIndex(isSnapshot)
       const obsolete = rows.splice(0, Math.max(0, lastSnapshotAt))
       await this.#delete(obsolete)
@@ -210,6 +218,7 @@ class CleaningPass {
   async #compact(entity: EntityKey, rows: readonly StoredRow[]): Promise<boolean> {
     const last = rows.at(-1)!
     const { revision } = parseLogKey(last.key)
+    // Two rows are one snapshot and its commit, which is already the shortest possible log.
     if (rows.length > 2) {
       const { machine } = await load(this.#shard, entity.id)
       const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
@@ -231,7 +240,10 @@ class CleaningPass {
     return exists
   }
 
-  /** Expired commits stay until a later snapshot has expired too. A slow trickle of commits could take years to cause one. */
+  /**
+   * Writes a snapshot of the current state. Expired commits can be deleted only once a later snapshot has expired too,
+   * and an entity that is rarely called could take years to write one by itself.
+   */
   async #addSnapshot({ id }: EntityKey): Promise<void> {
     const { machine } = await load(this.#shard, id)
     const snapshot = machine === null || machine.hasSnapshot ? null : machine.snapshotRow()

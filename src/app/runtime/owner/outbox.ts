@@ -1,3 +1,9 @@
+/**
+ * An entity's *outbox* holds the messages that it has sent, and that are still pending. This file delivers them, with
+ * retries. Once a receiver has answered, the message is *settled*: the sender removes it from the outbox in a *step*,
+ * which is a state transition of the entity. If the receiver rejected it, that step also runs `onRejected`.
+ */
+
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { Call } from '../../model/entity/machine.js'
 import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/message-queues.js'
@@ -17,7 +23,7 @@ const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 const WARN_AT_ATTEMPT = 12
 /** After this many failed attempts, a request carries only the receiver's oldest message. */
 const PROBE_FROM_ATTEMPT = 4
-/** While a type has no host, only this many of its receivers are tried. */
+/** While a type has no host, only this many of its receivers are tried. They serve as *probes* for all the others. */
 const UNHOSTED_PROBES_MAX = 16
 /** A receiver that has accepted nothing for this long is not just busy or moving to another host. */
 const STALLED_AFTER_MS = 5_000
@@ -121,7 +127,10 @@ export class EntityOutbox {
     })
   }
 
-  /** Whether the messages that make a receiver full have stopped moving. */
+  /**
+   * Whether the messages that make a receiver full have stopped moving. A receiver can be full because of its own
+   * backlog or because of its whole type's, so this also checks the type's oldest receiver.
+   */
   isStalled({ queues }: PendingWork, receiver: Receiver, nowMs: number): boolean {
     const [oldestOfType = ''] = queues.byType.get(receiver.type)?.receivers.keys() ?? []
     return [receiver.to, oldestOfType].some((to) => {
@@ -146,6 +155,7 @@ export class EntityOutbox {
     const { attempt = 0, sinceMs = this.#sender.shard.nowMs() } = this.#receivers.get(name) ?? {}
     for (const message of queue.messages) {
       const { id, issuedAt, name: command, args, traceparent, receipt } = message
+      // A message may leave only once the commit that sent it is durable.
       if (message.revision > this.#sender.committed) break
       // Probe a receiver that keeps refusing with one message, instead of encoding and sending the backlog each time.
       if (attempt >= PROBE_FROM_ATTEMPT && calls.length > 0) break

@@ -1,3 +1,14 @@
+/**
+ * One shard on the host that owns it. A *shard* is a hash partition of an entity type. A host becomes its owner by a
+ * *claim*, and the *fence* makes the host's writes fail once another host has claimed the shard.
+ *
+ * An *activation* is an entity in memory. A *step* is one state transition of an entity, and steps are committed in
+ * *batches*. The *driver* is the extra logic of a built-in type, such as dispatching the tasks of workflow runs.
+ *
+ * The stored *timer index* says when entities have timers or messages due. It is scanned once per *period*, and its
+ * entries become *alarms*, which are timers in memory.
+ */
+
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
@@ -89,7 +100,9 @@ export class Shard implements ParentShard {
   #claimedAtMs = Number.POSITIVE_INFINITY
   #readsInFlight = 0
   #isLoadingDueEntity = false
+  /** The number of calls and queries that have been admitted but not answered. */
   #calls = 0
+  /** How many names `newFeedName` has given out. */
   #feeds = 0
   #viewBytes = 0
   #cancelClaim = () => {}
@@ -117,7 +130,8 @@ export class Shard implements ParentShard {
   /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
   claim(delayMs: number): void {
     const claim = async () => {
-      // This only keeps a stray record out of a deleted app. `announceClaim` is the fence.
+      // This early check only avoids writing a shard record into a deleted app. It is `announceClaim` that reliably
+      // stops the hosts of such an app.
       await this.host.ownership.expectAppExists()
       await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
       await this.host.ownership.announceClaim()
@@ -158,7 +172,8 @@ export class Shard implements ParentShard {
       watchers > 0
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('shardCallsMax', this.#calls + calls)
-    // Leases are answered at once, so they add to no backlog. Refusing them would disconnect the callers of a busy host.
+    // A *lease* says that a caller is still watching. It is answered at once, and so adds to no backlog. If a busy host
+    // refused leases, its entities would see their callers disconnect.
     if (request.op !== 'leases' && (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)))
       return respond(overloaded(request.type))
     if (this.driver?.isOverloadedBy?.(request)) return respond(overloaded(request.type))
@@ -204,6 +219,7 @@ export class Shard implements ParentShard {
       .catch(this.end)
   }
 
+  /** Returns a unique name for a *feed*, which is the series of values that the watchers of one view receive. */
   newFeedName(): string {
     this.#feeds++
     return `${this.fence.claimId}.${this.#feeds}`
@@ -216,8 +232,8 @@ export class Shard implements ParentShard {
   }
 
   /**
-   * Calls `action` once the store has confirmed that this host still owned the shard at some point after this call. The
-   * commit of a batch that has not been sent yet proves that without an extra read.
+   * Calls `action` once the store has confirmed that this host still owned the shard at some point after this call. If
+   * a batch is waiting to be sent, its commit will prove that, so no extra read is needed.
    */
   confirmOwnership(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
@@ -233,6 +249,7 @@ export class Shard implements ParentShard {
   /**
    * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
    * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
+   * With `watcherLoadOf`, the read has the lowest priority, until a call needs the entity with that id.
    */
   read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string | symbol): void {
     const isOwned = () => this.phase === 'owned'
@@ -382,7 +399,8 @@ export class Shard implements ParentShard {
   #loadPriorityFor(request: HostRequest): LoadPriority {
     if (request.op === 'events' || (request.op === 'watch' && !request.isLive) || request.op === 'output') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
-    // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
+    // Always load for a call from before the claim. If it blocked the previous owner, it has left no commit, but there
+    // is a *quarantine* row that keeps it from running again.
     if (call === undefined || this.isBeforeClaim(call.issuedAt) || this.activations.has(request.id)) return 'soon'
     const isGenerated = call.createsEntity && call.issuedAt > this.#unloadedCreatedByMs
     return isGenerated || this.storedIds.isAbsent(request.id) ? 'none' : 'soon'
@@ -395,6 +413,7 @@ export class Shard implements ParentShard {
     else if (activation.machine !== null) this.failures.onProgress(id, activation.machine.pending)
   }
 
+  /** The shard was last claimed by a newer version of the type. This host may take it only if no host runs that one. */
   #mayTakeOverFrom(claimedVersion: number): boolean {
     const { router, ports } = this.host
     const { type, number: index } = this.key
@@ -411,7 +430,8 @@ export class Shard implements ParentShard {
   }
 
   /**
-   * Starts queued reads. Each shard may always have one in flight, so a leaderless range blocks only its own shards.
+   * Starts queued reads. Each shard may always have one in flight, so that reads which hang in an unavailable part of
+   * the store cannot block the other shards.
    */
   #startReads(): void {
     const { load, ports } = this.host

@@ -33,8 +33,8 @@ interface SuspendableEntity extends ActiveEntity {
 }
 
 /**
- * Takes the steps of an entity that no caller waits for: those of timers, ticks, presence, settled messages and drivers.
- * Unlike a call, such a step commits nothing if it fails.
+ * Takes the steps (state transitions) of an entity that have no waiting caller. They are caused by timers, ticks,
+ * presence, settled messages and drivers. Unlike a call, such a step commits nothing if it fails.
  *
  * A failure of the user's code never suspends the entity, because any caller could provoke one with bad arguments. If
  * a built-in type keeps failing, its state is damaged. It backs off, and is eventually suspended.

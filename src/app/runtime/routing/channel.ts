@@ -29,7 +29,10 @@ export class Channel implements HostConnectionEvents {
   readonly #ports: AppPorts
   readonly #events: ChannelEvents
   readonly #connection: HostConnection
-  /** The fields of inbound envelopes are validated, because anyone may connect. Those of a host's replies are not. */
+  /**
+   * The fields of inbound envelopes are validated, because anyone may connect. The fields of a host's replies are not
+   * validated.
+   */
   readonly #isInbound: boolean
   #unsent: Envelope[] = []
   #unsentBytes = 0

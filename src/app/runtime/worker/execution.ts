@@ -1,6 +1,10 @@
 /**
  * Runs one attempt of a task on a worker. The request to run it is a *job*, which takes one of the task's *slots* (its
- * `concurrency`). Inline steps, which a workflow function defines with `ctx.step`, run in the same way.
+ * `concurrency`). Inline steps, which a workflow function defines with `ctx.step`, run in the same way. "Step" here
+ * always means a workflow's step.
+ *
+ * The worker sends *reports* about the job to the *owner*, the host that has the run. The handler's `ctx.write` sends
+ * *chunks* to the run's output stream. A run is *stuck* if it cannot go on without an operator.
  */
 import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
@@ -150,6 +154,7 @@ export class JobExecution implements WorkerJob {
       logFields: logFieldsOf(job),
       timeoutMs: task.timeoutMs,
       asyncContext: task.asyncContext,
+      // A *deferral* is a retry that the handler has asked for. It does not use up an attempt.
       job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
     }
@@ -173,7 +178,8 @@ export class JobExecution implements WorkerJob {
 
   heartbeat(value: unknown): void {
     if (this.#phase !== 'running' || this.#fault !== null) return
-    // A checkpoint's timer leads to a commit of the host, which must not inherit the scope of the task's transaction.
+    // A heartbeat with a value starts a timer that stores that value. If the task is inside a transaction, the timer
+    // must not inherit its async context, because the host's write is no part of the transaction.
     outsideTransaction(() => this.#startHeartbeats().beat(value, this.#host.client.nowMs()))
   }
 
@@ -210,7 +216,7 @@ export class JobExecution implements WorkerJob {
     this.#end({ value })
   }
 
-  /** Aborts the job for a shutdown, and reports that, so that it does not count as lost in a crash. */
+  /** Aborts the job for a shutdown. It reports the interruption, so that the job does not count as lost in a crash. */
   interrupt(): void {
     if (this.#phase !== 'waiting' && this.#phase !== 'running') return
     const durationMs = this.#phase === 'running' ? this.#elapsedMs() : 0
@@ -218,7 +224,10 @@ export class JobExecution implements WorkerJob {
     this.#host.report(this, { type: 'interrupted' }, durationMs)
   }
 
-  /** Signals the handler, but reports only once it has ended, because compensations wait for that. */
+  /**
+   * Signals the handler, but reports only once it has ended. Otherwise a compensation could start while the step is
+   * still running.
+   */
   cancel(): void {
     const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled, or the step has lost a race')
     this.#isCancelled = true
@@ -313,7 +322,7 @@ export class JobExecution implements WorkerJob {
     const { type, id, task, attempt, traceparent } = this.job
     const { ports, runsInlineSteps } = this.#host
     if (ports.tracer === undefined) return undefined
-    // Tracing backends group spans by name, so the repetitions of a step share theirs.
+    // Tracing backends group spans by name, so `charge#2` and `charge#3` both get the name of the step `charge`.
     const name = runsInlineSteps ? `step ${task.replace(/#\d+$/, '')}` : `task ${task}`
     this.#span = ports.tracer.startSpan(name, {
       kind: 'CONSUMER',
@@ -366,7 +375,10 @@ export class JobExecution implements WorkerJob {
     else this.#output.flush((output) => this.#host.report(this, { ...outcome, output }, durationMs))
   }
 
-  /** The job keeps its slot meanwhile, which bounds the number of results in memory. */
+  /**
+   * Stores a large result outside the run, and then reports it. The job keeps its slot meanwhile, which bounds the
+   * number of results in memory.
+   */
   async #storeAndReport(result: PendingValue, outcome: JobOutcome): Promise<void> {
     const durationMs = this.#elapsedMs()
     this.#phase = 'ended'
@@ -398,6 +410,7 @@ export class JobExecution implements WorkerJob {
     return this.#outcomeOfFault(fault)
   }
 
+  /** Decides whether a returned value counts as the result, given any timeout, rejection or cancellation before it. */
   #outcomeOfReturn(value: unknown): JobOutcome {
     if (value instanceof CommittedResult) return { type: 'completed', ...encodedResultOf(value.result) }
     const fault = this.#fault
@@ -449,6 +462,7 @@ export class JobExecution implements WorkerJob {
     this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
   }
 
+  /** The handler has ignored its signal. Tells the run, and releases the slot later even if the handler never ends. */
   #onOverdue(): void {
     this.#cancelTimer = this.#host.ports.clock.setTimer(SLOT_RELEASED_AFTER_MS - OVERDUE_AFTER_MS, () => this.stop())
     if (this.#phase !== 'running') return
@@ -493,7 +507,8 @@ export class JobExecution implements WorkerJob {
       delayMs,
       ...(isDeferral && { isDeferral }),
       ...(isDefinite && { isDefinite }),
-      // The step has had its effect, but its result is lost. That cannot happen to a transaction, which is rolled back.
+      // The step has had its effect, but its result is lost. A transaction is rolled back in that case, and so has had
+      // no effect.
       ...(error instanceof UnstorableResultError && !this.#task.isTransaction && { isResultLost: true }),
     }
   }
@@ -503,6 +518,7 @@ export class JobExecution implements WorkerJob {
   }
 }
 
+/** Builds a job's report. Unless the handler has returned, it includes the last progress, for the next attempt. */
 export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutcome, durationMs: number): JobReport {
   const { job, serial } = execution
   const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress

@@ -5,6 +5,8 @@
  * that own the shards of the runs. The worker sends *reports* of each job's progress and outcome back. An owner
  * *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the job. A *suspect*
  * is a job that was repeatedly lost with its host, and may be causing the crashes.
+ *
+ * Each task has a number of *slots*, which limit its concurrent jobs. An owner reserves slots before it sends jobs.
  */
 import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'
@@ -180,6 +182,7 @@ export class Worker implements FunctionHost {
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
     const { logger, metrics } = this.ports
     const { type, id, task } = execution.job
+    // These kinds of report only inform the run. The job goes on, or in the case of 'late' has already been given up.
     const endsJob = !['started', 'suspected', 'progressed', 'overdue', 'late'].includes(outcome.type)
     // A handler that never ends must not keep the other suspects from running.
     if (outcome.type === 'overdue') this.#suspects.remove(execution)
@@ -199,6 +202,7 @@ export class Worker implements FunctionHost {
       this.#router.send({ op: 'report', type, id, args }, (reply) => {
         if (reply.type === 'failure' && retries < REPORT_RETRIES_MAX)
           return void clock.setTimer(backoffMs(random, retries, BACKOFF), () => send(retries + 1))
+        // This acknowledgement may end the backpressure, so let the slots check again.
         if (this.#isFull()) for (const slots of this.#slots.values()) slots.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
@@ -241,7 +245,8 @@ export class Worker implements FunctionHost {
   }
 
   /**
-   * A deployed host also needs its *lease*: it must have read its app's plan of hosts recently, or it may be obsolete.
+   * A deployed host takes jobs only while it has its *lease*, which means that it has recently confirmed that it has
+   * not been replaced.
    */
   #takesJobs(): boolean {
     return !this.isDraining && this.ports.assignment?.hasLease() !== false
@@ -260,8 +265,8 @@ export class Worker implements FunctionHost {
   }
 
   /**
-   * Reports that a suspect is about to run alone. `report` starts it once its run has committed that. Otherwise a crash
-   * that also kills the run's owner would leave no trace.
+   * Reports that a suspect is about to run alone. The job starts only when the run has committed that report (see
+   * `report`). Otherwise a crash that also kills the run's owner would leave no trace.
    */
   #announceSuspect(execution: WorkerJob): void {
     this.ports.clock.defer(() => {

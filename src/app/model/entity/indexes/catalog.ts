@@ -15,7 +15,7 @@ const INDEX_FORMAT = 1
 const REGISTERED_INDEXES_MAX = 3 * DECLARED_INDEXES_MAX
 
 export interface RegisteredIndex extends IndexSpec {
-  /** It is never reused, so the rows of a dropped index cannot be mistaken for those of another. */
+  /** It is never reused, so the rows of a dropped index cannot be mistaken for another index's rows. */
   readonly id: number
   /** The lowest version of the entity type that has declared the index. */
   readonly minVersion: number

@@ -14,7 +14,7 @@ export interface Blocker {
   readonly error: string
 }
 
-/** The build of the index `id`, which so far is complete for the entities whose ids are below `from`. */
+/** The build of the index `id`. So far, the index is complete for the entities whose ids are below `from`. */
 export interface Build {
   readonly id: number
   readonly from: string
@@ -100,8 +100,8 @@ export function hasCaughtUp(progress: IndexProgress | undefined, { revision }: I
 }
 
 /**
- * Whether an owner would make progress on the shard's indexes. It runs `code`, by default that of the current release. A
- * blocked build does not count.
+ * Whether an owner would make progress on the shard's indexes. `code` describes what that owner runs, which by default
+ * is the current release. A blocked build does not count.
  */
 export function hasIndexWork(progress: IndexProgress | undefined, catalog: IndexCatalog, code?: IndexingCode): boolean {
   if (progress === undefined || !hasCaughtUp(progress, catalog)) return true

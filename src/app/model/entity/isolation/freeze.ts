@@ -22,8 +22,8 @@ const NO_ITEMS: readonly unknown[] = []
 const immutability = createObjectTags<boolean>()
 
 /**
- * Returns a frozen copy of a value. Parts that equal those of `previous`, an earlier copy, are shared with it. So the
- * result is `previous` itself if nothing has changed.
+ * Returns a frozen copy of a value. `previous` is an earlier copy. Any part that has not changed is shared with it. So
+ * the result is `previous` itself if nothing has changed.
  *
  * @param what - Pass this for a value from user code, to name it in errors. The copy then fails if the value contains a
  * shared object, such as a module-level constant, that has been changed since it was last seen.

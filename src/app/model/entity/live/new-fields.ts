@@ -128,7 +128,7 @@ function itemsOf(value: unknown): unknown[] {
   return Array.isArray(value) || value instanceof Map ? [...value.values()] : []
 }
 
-/** Returns the values of an object, or only that of `field`. */
+/** Returns the values of an object, or only the value of `field`. */
 function valuesOf(value: unknown, field?: string): unknown[] {
   if (!isRecord(value)) return []
   if (field !== undefined && !Object.hasOwn(value, field)) return []

@@ -12,7 +12,7 @@ export type LiveHandler = (...args: unknown[]) => unknown
 export interface LiveDefinition {
   readonly input: Schema | undefined
   readonly initialState: LiveHandler
-  /** By the version that they convert from. */
+  /** Keyed by the version of the state that each migration takes as its input. */
   readonly migrations: ReadonlyMap<number, LiveHandler>
   readonly tick: LiveHandler
   readonly views: ReadonlyMap<string, ViewDefinition>

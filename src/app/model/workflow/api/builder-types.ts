@@ -177,7 +177,7 @@ export interface GraphBuilder<Signals = AnySignals> extends StepBuilder<Signals>
   catch(step: Ref<unknown>): Ref<StepError>
   /**
    * Declares how to undo a step if the run fails or is cancelled. Once no step is running, the compensations run one at
-   * a time, starting with those of the last step. If one fails, the run is stuck until it is repaired.
+   * a time, starting with the last step's compensations. If one fails, the run is stuck until it is repaired.
    *
    * @example
    * ```ts

@@ -3,8 +3,8 @@
  *
  * A *step* is a piece of work or a wait whose outcome is stored. After a crash or a long wait, the function is
  * *replayed*: called again, with the stored outcomes. An *inline step* is the body of a `ctx.step` or
- * `ctx.transaction`. A *round* lasts until the function returns or calls `continueAsNew`. A *restore* is that of the
- * cluster from a backup, after which a run repeats the steps that were lost.
+ * `ctx.transaction`. A *round* lasts until the function returns or calls `continueAsNew`. A *restore* resets the
+ * cluster to a backup. Afterwards, a run repeats the steps that were lost.
  */
 
 import type { Transaction } from '../../../../client/transactions/types.js'

@@ -206,7 +206,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   /**
    * Returns the turns of a workflow function's current round. Reads the store directly, so no host is needed.
    *
-   * @throws RejectedError `INVALID_STATE` if the run is that of a graph.
+   * @throws RejectedError `INVALID_STATE` if the workflow is a graph.
    */
   journal(): Promise<Journal>
 }
@@ -243,7 +243,7 @@ export interface OutputOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** An event of a run's output. After a step's last `reset`, its chunks are those of the attempt that gave its result. */
+/** An event of a run's output. After a step's last `reset`, its chunks come from the attempt that gave its result. */
 export type OutputEvent = {
   /** The name of the step. After `continueAsNew`, it ends with the number of the round, as in `answer@1`. */
   readonly step: string
@@ -280,7 +280,7 @@ export type OutputEvent = {
  */
 export interface RetryRunOptions {
   /**
-   * Goes ahead even if that repeats effects that were not undone, such as those of a failed child run.
+   * Goes ahead even if that repeats effects that were not undone, such as the effects of a failed child run.
    * @defaultValue false
    */
   readonly force?: boolean | undefined

@@ -198,8 +198,8 @@ function taskOf(definition: TaskDefinition & AnyTask): Task {
 }
 
 /**
- * Defines the task that runs a workflow function. Its id differs from that of any ordinary task, so a function can share
- * its name with a task, and can replace one in a deploy.
+ * Defines the task that runs a workflow function. No ordinary task can have the same id, so a function can share its
+ * name with a task, and can replace one in a deploy.
  */
 export function functionTask(name: string, options: TaskOptions, handler: Handler): TaskDefinition {
   const id = `${name}()@${options.version}`

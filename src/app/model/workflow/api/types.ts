@@ -254,7 +254,7 @@ export interface StepError extends Omit<TaskFailure, 'stack'> {
   readonly step: string
   /** The error's message, possibly shortened. For an `AggregateError`, the messages of its `errors` follow. */
   readonly message: string
-  /** The message without those of `errors`, if there are any. */
+  /** If there are `errors`, this is the message without their messages. */
   readonly ownMessage?: string
 }
 
@@ -368,7 +368,7 @@ export interface TaskFailure {
   readonly errors?: readonly TaskFailure[]
   /** How many entries of the error's `errors` are left out. */
   readonly omittedErrors?: number
-  /** The error's other enumerable properties. They take at most 4 KiB, together with those of its causes. */
+  /** The error's other enumerable properties. They take at most 4 KiB, together with the properties of its causes. */
   readonly fields?: Readonly<Record<string, unknown>>
   /** The names of the properties that are too large, or cannot be stored. */
   readonly omittedFields?: readonly string[]
@@ -398,7 +398,7 @@ export interface GraphNode {
   readonly entity?: { readonly type: string; readonly id: string }
   /** For a wait that takes only the answer to one question, that question. */
   readonly question?: string
-  /** Set for the open handler of an update, as opposed to that of a signal. */
+  /** Set if the open handler is for an update, and not for a signal. */
   readonly isUpdate?: true
   /** The runs of a child or map step that has started. */
   readonly children?: ChildRuns
@@ -629,7 +629,7 @@ export interface JournalStep {
   readonly name: string
   /** The kind of step. */
   readonly type: StepType
-  /** Set if the inline step is that of `ctx.transaction`. */
+  /** Set if the inline step was made by `ctx.transaction`. */
   readonly isTransaction?: true
   /** A hash of the step's arguments, if it has any. */
   readonly hash?: string

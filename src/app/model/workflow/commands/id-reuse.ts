@@ -57,7 +57,9 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
   return true
 }
 
-/** Removes a run that an operator starts over, and returns it. `startedAt` is that of the run that the caller has read. */
+/**
+ * Removes a run that an operator starts over, and returns it. `startedAt` identifies the run that the caller has read.
+ */
 export function replaceForRestart(ctx: RunContext, startedAt: number, force: boolean): RunState {
   const run = requireRun(ctx)
   if (run.startedAt !== startedAt || !allowsReuse('ifFailed', run))

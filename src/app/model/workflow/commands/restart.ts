@@ -62,7 +62,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
 }
 
-/** @throws RejectedError `INVALID_STATE` if the run is that of a graph. */
+/** @throws RejectedError `INVALID_STATE` if the workflow is a graph. */
 export function requireFunction(id: string, run: RunState): FunctionRun {
   if (isFunctionRun(run)) return run
   throw rejection(

@@ -3,9 +3,9 @@
  * commands are built in, and call the user's code only to build the graph of a new run and to validate what callers
  * send.
  *
- * Every run has a *graph*, the list of its steps. That of a workflow function has a single task, the function itself. A
- * *root* run is started by a caller, and a child by another run, whose *pins* name the versions of the code that the
- * child must use.
+ * Every run has a *graph*, the list of its steps. The graph of a workflow function has a single task, the function
+ * itself. A *root* run is started by a caller, and a child by another run, whose *pins* name the versions of the code
+ * that the child must use.
  */
 
 import {
@@ -99,7 +99,7 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   readonly runLimits: readonly LimitSpec[] | undefined
   /** Lets the host hand a large input, which it has loaded beforehand, to the synchronous command `start`. */
   readonly largeStarts: LargeStarts
-  /** Keeps idempotency keys apart from those of other clusters. A host sets it when it registers the workflow. */
+  /** Keeps idempotency keys apart from other clusters' keys. A host sets it when it registers the workflow. */
   readonly salt?: string
   /** Whether the user's function has a parameter for the input, without a default. */
   readonly takesInput: boolean
@@ -215,8 +215,7 @@ export function withHostedVersions(
     ...taskVersions(tasksIn(modules).keys()),
     ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
   }
-  // The host's own versions take precedence. They were deployed with its workflows, whereas other hosts may be ahead or
-  // behind.
+  // The host's own versions take precedence. They were deployed with its workflows. Other hosts may be ahead or behind.
   const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
   const result = new Map(definitions)
   for (const definition of newest) {
@@ -268,8 +267,8 @@ function expectMessageArguments(command: string, args: readonly unknown[]): void
 function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
   const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
-    // A caller that has the definition sends the graph that it has built. That of a workflow function is ignored: the
-    // function runs on the hosts, so its version is not the caller's to choose.
+    // A caller that has the definition sends the graph that it has built. The graph that is sent for a workflow
+    // function is ignored. The function runs on the hosts, so its version is not the caller's to choose.
     const given = sent?.isFunction ? undefined : sent
     const code = codeOf(given?.version) ?? newest
     // A caller's graph may have been built from an input that this host's schema does not accept.

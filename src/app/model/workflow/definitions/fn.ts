@@ -8,8 +8,8 @@ import type { GraphOptions, Workflow } from '../api/types.js'
 import { graph } from './definition.js'
 
 /**
- * The options of {@link fn}: those of a task and those of a workflow. Three defaults differ: `maxAttempts` is 1,
- * `onFailure` is `'fail'`, and `retention` is `'1d'`.
+ * The options of {@link fn}, which combine the options of a task and of a workflow. Three defaults differ:
+ * `maxAttempts` is 1, `onFailure` is `'fail'`, and `retention` is `'1d'`.
  */
 export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
 

@@ -146,8 +146,8 @@ function hasAllGrants(run: RunState, node: Holder): boolean {
 function request(ctx: RunContext, run: RunState, node: Holder, { id, spec }: NeededLimit): void {
   const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== WHOLE_RUN && { node }) })
-  // The limiter uses `declaredAt` to tell newer settings from older ones. Those of a function's step come from the code
-  // that has asked for it, which may be newer than the run.
+  // The limiter uses `declaredAt` to tell newer settings from older ones. For a function's step, the settings come from
+  // the code that requested the step. That code may be newer than the run.
   const askedAt = node === WHOLE_RUN ? undefined : nodeAt(run, node).asked?.at
   const declaredAt = askedAt ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
@@ -186,7 +186,7 @@ function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   // A tag is `<start time of the run>.<serial>`.
   const serial = Number(tag.split('.').at(-1))
   const permit = permitIndexOf(run).get(serial)
-  // The tag may be that of an earlier run with this id, which has had a permit with the same serial.
+  // The tag may belong to an earlier run with this id, which has had a permit with the same serial.
   return permit !== undefined && tagOf(run, permit) === tag ? permit : undefined
 }
 

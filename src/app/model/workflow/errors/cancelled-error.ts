@@ -29,7 +29,7 @@ const CAUSES: Readonly<Record<CancelReason, string>> = {
 export class CancelledError extends Error {
   /** The name of the error class. */
   override readonly name = 'CancelledError'
-  /** The same code as that of a cancelled run. */
+  /** A cancelled run has the same code. */
   readonly code = 'CANCELLED'
   /** The name of the step. */
   readonly step: string

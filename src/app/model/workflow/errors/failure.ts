@@ -1,6 +1,7 @@
 /**
- * Converts a thrown value into a `TaskFailure`, the form in which a run stores it, and that into a `StepError`, the
- * form in which it is passed on. The *members* of an error are those in its `errors`, as of an `AggregateError`.
+ * Converts a thrown value into a `TaskFailure`, the form in which a run stores it. Also converts a `TaskFailure` into a
+ * `StepError`, the form in which it is passed on. The *members* of an error are those in its `errors`, as of an
+ * `AggregateError`.
  */
 
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/error-tree.js'
@@ -82,7 +83,10 @@ function withoutStacks({ stack: _stack, cause, errors, ...rest }: TaskFailure): 
   }
 }
 
-/** Returns a failure's message with those of its members, without which "All promises were rejected" says nothing. */
+/**
+ * Returns a failure's message, followed by the messages of its members. Without those, "All promises were rejected"
+ * says nothing.
+ */
 function messageWithMembers({ message, errors = [], omittedErrors }: TaskFailure): string {
   const text = message + memberList(errors.map(messageWithMembers), omittedErrors)
   return text.slice(0, LENGTH_MAX.message).toWellFormed()

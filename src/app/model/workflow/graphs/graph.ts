@@ -67,7 +67,7 @@ export interface NodeSpec {
   readonly labels?: Labels
   /** The name of the entity's command. */
   readonly command?: string
-  /** The inline step is that of `ctx.transaction`. */
+  /** The inline step was made by `ctx.transaction`. */
   readonly isTransaction?: true
   /** How many children of a map may be open at once. */
   readonly concurrency?: number

@@ -168,7 +168,8 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
       ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
       reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
     }
-    // The step's output must be that of the handler whose result is used, so discard what another call has written.
+    // The step's output must come from the same call of the handler as its result. So discard what another call has
+    // written.
     if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, node)
     recordOutcome(ctx, node, report)
   })

@@ -99,7 +99,7 @@ export const functionReducers = {
   continued: reducer(continued),
 }
 
-/** Returns the fields that make a new run that of a function. */
+/** Returns the fields that a new run needs if its workflow is a function. */
 export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'nodes' | 'function'> {
   return {
     nodes: { [FUNCTION_NODE]: newFunctionNode(spec, at) },

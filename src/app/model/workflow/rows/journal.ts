@@ -61,7 +61,7 @@ export const journalKeys = {
   /** The prefix of all journals of a run id. */
   all: ({ shard, id }: EntityKey): RowKey => keys.index(shard, 'journal', id),
   round: ({ run, startedAt, round }: JournalId): RowKey => keys.index(run.shard, 'journal', run.id, startedAt, round),
-  /** The row of the entries that one commit has appended. `index` is that of the first. */
+  /** The row of the entries that one commit has appended. `index` is the first entry's index. */
   entries: (journal: JournalId, index: number): RowKey => [...journalKeys.round(journal), 'entries', index],
   /** The row of a spilled value, which is wrapped in an array. */
   value: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'values', node],
@@ -75,7 +75,7 @@ export const journalKeys = {
   ],
 }
 
-/** `index` is that of the first entry, or the number of the step whose value or failure the row holds. */
+/** `index` is the first entry's index, or the number of the step whose value or failure the row holds. */
 interface JournalKey {
   readonly id: string
   readonly startedAt: number

@@ -60,7 +60,7 @@ export interface LargeValue {
     readonly bytes: number
     /** Set for an array, so that a map can start a child for each item without loading it. */
     readonly length?: number
-    /** The value consists of the results of a map, and `key` is that of their last `ResultPage`. */
+    /** The value consists of the results of a map, and `key` names their last `ResultPage`. */
     readonly isPaged?: true
     /** The reference stands for this item of the array. Only the input of a child has it. */
     readonly item?: number

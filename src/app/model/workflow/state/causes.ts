@@ -31,7 +31,7 @@ export interface StepKeys {
 
 /** What the causes of new runs depend on besides their starts. The driver of the shard provides it with each call. */
 export interface CauseSeed {
-  /** The row `keys.salt`, which keeps idempotency keys apart from those of other clusters. */
+  /** The row `keys.salt`, which keeps idempotency keys apart from other clusters' keys. */
   readonly salt: string | undefined
   /** Counts the ids of the shard's erased runs, so that a new run under such an id gets another cause. */
   readonly erasedRuns: UseCounts

@@ -109,7 +109,7 @@ export const TOTALS = {
   spilledReadyBytes: (node) => (node.delivery === 'ready' ? (node.spilledBytes ?? 0) : 0),
 } satisfies Record<string, (node: NodeState) => number | boolean>
 
-/** The order in which compensations run: those of the last step first. */
+/** The order in which compensations run: the last step is undone first. */
 export function byCompensationOrder(a: NodeState, b: NodeState): number {
   return Number(b.spec.compensates) - Number(a.spec.compensates) || b.number - a.number
 }

@@ -158,8 +158,8 @@ export interface SizedValue {
 }
 
 /**
- * The call of a handler whose chunks are a step's output. `serial` identifies the call on its host, and `revision` is
- * that of the commit that has made it the writer.
+ * The call of a handler whose chunks are a step's output. `serial` identifies the call on its host, and `revision`
+ * identifies the commit that has made it the writer.
  */
 export interface OutputWriter {
   readonly host: string

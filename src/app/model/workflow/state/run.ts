@@ -187,7 +187,7 @@ export interface RunState {
    * Set if this run repeats a failed child whose effects were not undone. It takes over that child's idempotency keys.
    */
   readonly keyOrigin?: KeyOrigin
-  /** Set if the run is that of a workflow function. */
+  /** Set if the run's workflow is a function. */
   readonly function?: FunctionState
   /**
    * Set if the run may have rows of output. It is 'inherited' while all of them were written by earlier runs with this
@@ -293,7 +293,7 @@ export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
   return actionAt(run, spec.compensates)
 }
 
-/** Whether the run's output may have chunks of a step, or links to those of its children. */
+/** Whether the run's output may have chunks of a step, or links to its children's chunks. */
 export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
   return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
 }

@@ -51,7 +51,7 @@ export const childEvents = {
     storeResult(node, e.item, e, e.at)
     if (e.spilledBytes !== undefined) node.spilledBytes = e.spilledBytes
   },
-  /** The step's error is that of the first child that has failed without being cancelled by this run. */
+  /** The step takes its error from the first child that has failed without being cancelled by this run. */
   childFailed(node: ChildrenNode, e: ChildEvent & ChildFailure, run: RunState): void {
     const children = node.children
     const child = closeChild(children, e.item)

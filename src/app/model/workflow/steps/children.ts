@@ -40,7 +40,7 @@ export interface ChildResult extends SizedValue {
    */
   readonly ends?: 'completed' | 'skipped'
   /**
-   * Set if, with this result, those of a map no longer fit into a message, and so must be stored apart in
+   * Set if this result makes the results of a map too large for a message. They must then be stored apart in
    * `ResultPage`s.
    */
   readonly needsPages?: true

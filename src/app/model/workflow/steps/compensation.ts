@@ -33,7 +33,7 @@ export function outcomeOf(node: ActionNode): StepOutcome<unknown> {
   return { status: 'unknown', ...error, ...(children && { completedItems: completedItems(children) }) }
 }
 
-/** Returns the compensations in the order in which they run: those of the last step first. */
+/** Returns the compensations in the order in which they run: the last step is undone first. */
 export function compensationsOf(run: RunState): ActionNode[] {
   const compensations = actionsOf(run).filter(({ spec }) => spec.compensates !== undefined)
   return compensations.sort(byCompensationOrder)

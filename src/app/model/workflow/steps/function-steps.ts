@@ -123,8 +123,8 @@ function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
 }
 
 /**
- * Warns of a failed step that a function which has returned will never hear of. The run is about to complete, so
- * nothing else would show that a part of its work has not been done.
+ * Warns if a step has failed after its function returned, because the function will never learn of that failure. The
+ * run is about to complete, so nothing else would show that a part of its work has not been done.
  */
 function warnIfFailed(run: FunctionRun, node: NodeState): void {
   const { ending, unwinding } = run.function

@@ -1,6 +1,7 @@
 /**
- * The transitions that the steps of `ctx.transaction` have besides those of jobs. From the start of an attempt, such a
- * step is *in doubt*, until the run knows whether it has committed. effects/intents.ts explains how it finds out.
+ * The extra transitions of a step of `ctx.transaction`, which also has all the transitions of a job. From the start of
+ * an attempt, such a step is *in doubt*, until the run knows whether it has committed. effects/intents.ts explains how
+ * it finds out.
  */
 
 import type { TransactionNode } from '../state/node.js'

@@ -275,7 +275,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     if (isBookkeeping(type)) continue
     const run = startedRun(state)
     const changed = nodesOf(run).filter((each) => {
-      // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
+      // A function is suspended and woken all the time, but its graph shows it as running throughout.
       if (isFunctionNode(run, each) && each !== node && functionStatusOf(run, each) === 'running') return false
       // Before the event 'started' there is no run, so list the steps that begin at once.
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'

@@ -95,7 +95,7 @@ export class CrashGuard {
     return result
   }
 
-  /** Ends the probation, and forgets all unfinished calls except those of dead letters. */
+  /** Ends the probation, and forgets all unfinished calls except the calls for dead letters. */
   async onBatchConsumed(): Promise<void> {
     if (!this.#isOnProbation || !this.#hasHandledNewCommit) return
     this.#isOnProbation = false

@@ -30,7 +30,8 @@ const REGISTRATION_POLL_MS = 5_000
 /** How long a partition retries dead letters before it returns to new commits. */
 const DEAD_LETTER_TIME_SLICE_MS = 1_000
 /**
- * Limits on one commit's effects. The rows must fit into one store batch, together with those of the messages.
+ * Limits on what the handler may produce for one batch. Its rows must fit into one write to the store, together with
+ * the rows that hold its messages.
  */
 const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
@@ -43,6 +44,7 @@ const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 
  * aside, so that the partition can go on, and is retried between batches.
  */
 export class PartitionDriver implements ShardDriver<Activation> {
+  /** The driver waits for full receivers by itself (see `#commit`), so the owner's backpressure leaves it alone. */
   readonly pacesMessages = true
   readonly #shard: Shard
   readonly #ports: AppPorts
@@ -55,6 +57,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
    * and `remaining` lists those that the current round has yet to retry. The backoff grows with the number of `rounds`.
    */
   #retry: { atMs: number; rounds: number; remaining?: string[] } = { atMs: Number.NEGATIVE_INFINITY, rounds: 0 }
+  /** Ends the current `#waitUntil`, if there is one. */
   #wake = () => {}
   /** The partition's latest revision known to this driver. */
   #revision: number | null = null
@@ -121,8 +124,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
   }
 
   /**
-   * Waits while the consumer is deleted, until a host that starts has registered it again. One check at the start is
-   * enough: a deletion removes the registration and then takes the shard away, which stops this driver.
+   * If the consumer has been deleted, waits until it is registered again, which a host does when it starts. One check
+   * at the start is enough: a deletion removes the registration and then takes the shard away, which stops this driver.
    */
   async #waitUntilRegistered(): Promise<void> {
     const { type, shards, source } = this.#definition
@@ -137,8 +140,9 @@ export class PartitionDriver implements ShardDriver<Activation> {
   }
 
   /**
-   * Handles one batch, bisecting it on failure. Commits of an entity that already has dead letters are dead-lettered
-   * too, which preserves their order.
+   * Handles one batch. If it fails, each half is handled in turn, until the failing commit is alone and can be
+   * dead-lettered. Commits of an entity that already has dead letters are dead-lettered too, which preserves their
+   * order.
    */
   async #consume(items: readonly SourceItem[], maxAttempts: number): Promise<void> {
     const deadLetters = new Set((await this.#state()).deadLetters.map(({ id }) => id))
@@ -152,6 +156,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
     )
     if (result instanceof BatchEffects) return this.#advance(items, result, rows, blocked)
     if (commits.length > 1) {
+      // Not every item has a commit, so split at the item that has the middle commit.
       const middle = items.findIndex(({ commit }) => commit === commits[commits.length >> 1])
       await this.#consume(items.slice(0, middle), result.keepsAttempts ? maxAttempts : 1)
       return this.#consume(items.slice(middle), result.keepsAttempts ? maxAttempts : 1)
@@ -176,7 +181,10 @@ export class PartitionDriver implements ShardDriver<Activation> {
     )
   }
 
-  /** Commits a batch's effects, and moves the offset past its items. `deadLetters` are those that `rows` set aside. */
+  /**
+   * Commits a batch's effects, and moves the offset past its items. `deadLetters` lists the commits that are
+   * dead-lettered, and `rows` has their copies.
+   */
   async #advance(
     items: readonly SourceItem[],
     effects: BatchEffects,
@@ -224,7 +232,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
     }
   }
 
-  /** Retries dead letters for one time slice, and returns true, if that is due. */
+  /** If a retry of the dead letters is due, retries them for one time slice and returns true. */
   async #maybeRetryDeadLetters(): Promise<boolean> {
     const retry = this.#retry
     const startMs = this.#nowMs()

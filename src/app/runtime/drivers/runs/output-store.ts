@@ -44,8 +44,8 @@ export async function readRows(db: Holdfast, run: EntityKey, { after, upTo }: { 
 }
 
 /**
- * Returns how many chunks are stored from a step's *writer*, the attempt that currently may write for it. `revision` is
- * that of the commit that made it the writer. Its chunks are numbered, so this scans backwards for its last segment.
+ * Returns how many chunks are stored from a step's *writer*, the attempt that currently may write for it. `revision`
+ * identifies the commit that made it the writer. Its chunks are numbered, so this scans backwards for its last segment.
  */
 export async function countChunks(db: Holdfast, run: EntityKey, step: string, revision: number): Promise<number> {
   const { start, end: streamEnd } = outputSpan(run, [revision, 0])

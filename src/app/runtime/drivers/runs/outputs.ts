@@ -1,9 +1,10 @@
 /**
  * The owner's side of a run's *output*: the stream of the *chunks* that its tasks pass to `ctx.write` (decision 0092).
  *
- * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a step, its
- * *writer*, may add chunks. An attempt becomes the writer with its first batch, through a commit of the run. The stream
- * also has events that come from the run's commits, such as a *reset*, which voids the chunks of an earlier attempt.
+ * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a workflow step,
+ * its *writer*, may add chunks. An attempt becomes the writer with its first batch, through a commit of the run. The
+ * stream also has events that come from the run's commits, such as a *reset*, which voids the chunks of an earlier
+ * attempt.
  */
 import type { Step } from '../../../model/entity/machine.js'
 import { type Outcome, rejectionOutcome } from '../../../model/entity/outcome.js'
@@ -38,7 +39,10 @@ interface Stream {
   readonly startedAt: number
   readonly tail: OutputTail
   readonly readers: OutputReaders
-  /** For the number of each running step, how many chunks of its writer the stream has. Missing if that is not known. */
+  /**
+   * How many chunks the stream has from each writer, by the number of its workflow step. An entry is missing if this
+   * host does not know the count, as after a change of owner.
+   */
   readonly counts: Map<number, number>
   /** When a sweep first found the stream unused, or null. */
   idleSinceMs: number | null
@@ -158,7 +162,7 @@ export class RunOutputs {
   }
 
   /**
-   * Returns a run's stream, and creates it if needed. All stored events of a new one are from `revision` or earlier.
+   * Returns a run's stream, and creates it if needed. In that case, no stored event may be later than `revision`.
    */
   #streamOf(activation: Activation, revision = activation.machine!.revision): Stream {
     const { key } = activation
@@ -179,8 +183,9 @@ export class RunOutputs {
  * Decides about the chunks of a report: 'append' if they come from the writer, 'open' if their sender becomes the
  * writer, 'wait' if that cannot be decided yet, and otherwise 'refuse'.
  *
- * A job that was presumed lost may still be running, beside a replacement with the same job number. The two are told
- * apart by the worker to which the owner has sent the job, or on one worker by `serial`, which is higher for the later.
+ * A job that was presumed lost may still be running, beside a replacement with the same job number. If they are on
+ * different workers, the replacement is on the one to which the owner has sent the job. If they are on the same worker,
+ * the replacement has the higher `serial`.
  */
 function verdictOn(
   run: RunState | undefined,

@@ -42,7 +42,7 @@ export function startRetention(shard: Shard, hooks: RetentionHooks): () => void 
 
 /**
  * Deletes the runs that reached a status in [`fromMs`, `beforeMs`). Returns the time from which the next pass must
- * scan, which is that of the oldest run that could not be deleted yet, if there is one.
+ * scan. If some runs could not be deleted yet, that is the time of the oldest one.
  */
 async function eraseAll(
   shard: Shard,

@@ -6,8 +6,8 @@ import type { LostTasks } from './lost-tasks.js'
 import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
 
 /**
- * How long the queue waits for a task's run to load before it moves on, for example because the run's range is
- * unavailable.
+ * How long the queue waits for a task's run to load before it moves on, for example because the part of the store that
+ * has the run is unavailable.
  */
 const PREPARE_MS = 100
 const NO_WORKER_MARKS_PER_TICK = 200
@@ -58,6 +58,7 @@ export class TaskQueue {
     return this.#waiting.size + this.#prepared.length
   }
 
+  /** Enqueues a task if it needs a worker. A cancelled task is ended instead. */
   push(queued: QueuedTask): void {
     queued.isQueued = isWaiting(queued) && !queued.isCancelled
     if (queued.isCancelled) queued.source.endCancelled(queued)
@@ -206,7 +207,8 @@ export class TaskQueue {
   }
 
   /**
-   * Has a task prepared. After `PREPARE_MS`, it stops counting as being prepared, so that other tasks can overtake it.
+   * Asks the task's shard to prepare it. After `PREPARE_MS`, it stops counting as being prepared, so that other tasks
+   * can overtake it.
    */
   #prepare(queued: QueuedTask, slots: number): void {
     let isAwaited = true

@@ -39,7 +39,10 @@ import { type PendingValue, pendingValue } from '../../storage/values/storage.js
 const GRAPH_VALUES_BYTES_TARGET = 64 * 1024
 const REFERENCE_TAG = Buffer.from('$largeValue')
 
-/** Whether a call starts a run with a `LargeValue` as its input. Other starts are not decoded. */
+/**
+ * Whether a call starts a run with a `LargeValue` as its input. It checks a few bytes first, so that ordinary starts
+ * need not be decoded.
+ */
 export function isLargeStart(call: Call): boolean {
   if (!isStart(call)) return false
   const { args } = call

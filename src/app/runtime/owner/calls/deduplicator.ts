@@ -24,8 +24,8 @@
  * it ran, so it must not run.
  *
  * A read takes time, during which another attempt of the same call may run. Its result therefore says up to which
- * revision it holds, and `classify` checks the later commits in `RecentCalls`. An answer is valid only until the entity's
- * next step, so run a new call in the same tick.
+ * revision it holds, and `classify` checks the later commits in `RecentCalls`. An answer is valid only until the
+ * entity's next step (state transition), so run a new call without awaiting anything first.
  */
 import { BoundedSet } from '../../../../common/base/bounded.js'
 import type { Call } from '../../../model/entity/machine.js'
@@ -120,7 +120,8 @@ export class CallDeduplicator {
     const earlier = searchResult?.earlierCalls.get(call.id)
     if (earlier !== undefined) return { kind: 'repeated', earlier }
     const wasTooOld = searchResult?.tooOld.has(call.id) === true
-    // To the sender of a call with a receipt, this verdict means that it has not run. So that one is checked again.
+    // For a call with a receipt, 'tooOld' tells the sender that the call has not run. An old search cannot promise
+    // that, because another attempt may have run since. So such a call goes through the checks below.
     if (wasTooOld && call.receipt === undefined) return TOO_OLD
     if (this.#needsTombstone(call, log)) return NEEDS_READ
 
@@ -145,7 +146,7 @@ export class CallDeduplicator {
     else this.#nextSearch.push({ lookup, callbacks })
   }
 
-  /** Call this in the tick in which the call has taken its step. */
+  /** Call this as soon as the call has run, without awaiting anything first. */
   onRun({ id }: Call): void {
     this.#recent.add(id)
     this.#refusals?.callIds.delete(id)
@@ -179,7 +180,7 @@ export class CallDeduplicator {
   }
 
   #needsTombstone(call: Call, log: CurrentLog): boolean {
-    // The shard knows only the time of its latest tombstone, and not whose it is.
+    // The shard knows only the time of its latest tombstone, and not which entity it is for.
     return this.#tombstoneMs === null && mayPrecedeLog(call, log, this.#entity.shard.fence.summary.tombstonedAt)
   }
 

@@ -1,4 +1,11 @@
-/** Reads the store to find earlier attempts of calls. deduplicator.ts explains when that is needed, and why it is enough. */
+/**
+ * Reads the store to find earlier attempts of calls. deduplicator.ts explains when that is needed, and why it is
+ * enough.
+ *
+ * Most calls are found by scanning the entity's log backward. A call whose idempotency key has no time has an
+ * *idempotency record* instead, which is a row of its own. A call from a workflow run also leaves a *receipt*, a row
+ * that outlives the log.
+ */
 
 import type { StoredCommit } from '../../../model/entity/commit.js'
 import type { Call } from '../../../model/entity/machine.js'
@@ -23,7 +30,7 @@ export interface CallLookup {
   searchResult: SearchResult | null
 }
 
-/** A call that is in neither collection has no commit up to `upToRevision`. */
+/** What a search has found. A call that is in neither `earlierCalls` nor `tooOld` had not run as of `upToRevision`. */
 export interface SearchResult {
   readonly upToRevision: number
   /** By call id. */
@@ -52,7 +59,9 @@ interface Scan {
   readonly fromRevision: number
   /** The scan has seen the call of every commit that is later than this time. */
   readonly afterMs: number
-  /** For the commits among those whose content has been erased, the hashes of their call ids. */
+  /**
+   * Some of those commits may have had their content erased. Only the hashes of their call ids remain, and are in here.
+   */
   readonly erasedCalls: ReadonlySet<number>
 }
 
@@ -91,7 +100,9 @@ function searchedRevisionOf({ searchResult }: CallLookup): number {
   return searchResult?.upToRevision ?? 0
 }
 
-/** Returns whether a scan that has not found a call has covered all the commits in which it could be. */
+/**
+ * The scan has not found the call. Returns whether it has covered enough of the log to prove that the call has not run.
+ */
 function rulesOut(scan: Scan, { id, issuedAt }: Call, lookup: CallLookup): boolean {
   const reachesEarlierSearch = scan.fromRevision <= searchedRevisionOf(lookup) + 1
   const reachesIssueTime = scan.afterMs < issuedAt && !scan.erasedCalls.has(hash(id))

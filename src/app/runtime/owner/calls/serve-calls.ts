@@ -1,4 +1,12 @@
-/** Serves a request with calls: it waits until each can be classified, runs the new ones, and replies after the commit. */
+/**
+ * Serves a request with calls to one entity. It *classifies* each call as new, repeated or too old, which may need a
+ * read from the store. It then runs the new ones, and replies after the commit.
+ *
+ * Running a call is one *step* (state transition) of the entity. The step is undone if it sends a message to a *full*
+ * receiver, one for which too many messages are already waiting. The *driver* is the extra logic of a built-in type,
+ * and may defer, hold or refuse calls. A *receipt* is a row that keeps a call's outcome until the workflow run that
+ * made the call releases it.
+ */
 import { assertNever } from '../../../../common/base/assert.js'
 import type { Call } from '../../../model/entity/machine.js'
 import type { Receiver } from '../../../model/entity/message-queues.js'
@@ -22,7 +30,7 @@ import type { CallLookup } from './log-search.js'
 interface CallBatch extends CallLookup {
   readonly activation: Activation
   readonly respond: Respond
-  /** See `CallsRequest`. */
+  /** If the calls are messages, the size of their sender's backlog for this entity. See `CallsRequest`. */
   readonly senderOutboxBytes: number | undefined
 }
 
@@ -84,7 +92,7 @@ function runAndRespond(batch: CallBatch, loaded: LoadedEntity, nowMs: number): v
     }
     outcomes.push(outcome)
     outcomeBytes += outcome.length
-    // The call may have created the entity, whose watchers must be present before the next call runs.
+    // The call may have created the entity. If so, run `onConnect` for its waiting watchers before the next call.
     activation.presence?.runDueHandlers()
     if (activation.machine === null) break
     const writtenBytes = load.bytes - loadBytesBefore
@@ -109,7 +117,8 @@ function outcomeOf(
     case 'repeated':
       return repeatedOutcome(call, verdict.earlier, shard.driver)
     case 'tooOld':
-      // The sender of a call with a receipt can tell that it has not run, and sends it again. See receipts.ts.
+      // If a call with a receipt had run, its receipt would have been found. So it is rejected as expired, and its
+      // sender can safely send it again. See receipts.ts.
       return call.receipt ? tryCall(batch, loaded, call, { nowMs, isExpired: true }) : tooOldOutcome(key)
     case 'needsRead':
       // The request contains one idempotency key twice, and the first of the two calls has just run.

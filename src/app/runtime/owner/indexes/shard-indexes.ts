@@ -218,7 +218,7 @@ export class ShardIndexes {
 
   /**
    * Marks an index as incomplete, because an entity lacks its entries. The build of an index of the latest release
-   * resumes at that entity. That of an older index starts again from the first entity.
+   * resumes at that entity. The build of an older index starts again from the first entity.
    */
   #invalidate(indexId: number, { id, error }: Blocker): void {
     const lowest = this.blockers.get(indexId)

@@ -1,7 +1,7 @@
 /**
  * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
- * renewing a *lease* for it at the entity's owner. Leases are only in memory, whereas the set of present callers is
- * part of the entity's log. Time is counted in *sweeps*, which run twice per second.
+ * renewing a *lease* for it at the entity's owner. Leases are only in memory, but the set of present callers is part of
+ * the entity's log. Time is counted in *sweeps*, which run twice per second.
  */
 import { nominalBackoffMs } from '../../../../common/base/backoff.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
@@ -37,7 +37,8 @@ interface Retry {
 
 /**
  * Makes an entity's stored set of present callers follow the leases in memory (decision 0096). A caller with a lease is
- * added by the commit of `onConnect`. One that has had no lease for the grace period is removed by that of `onDisconnect`.
+ * added by the commit of `onConnect`. One that has had no lease for the grace period is removed by the commit of
+ * `onDisconnect`.
  *
  * Only the stored set decides which handler may run next. So the two alternate, whatever happens to leases and owners.
  */

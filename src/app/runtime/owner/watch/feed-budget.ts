@@ -26,8 +26,8 @@ export function payersOf([caller, , , visitor]: ViewCursor): Payer[] {
 }
 
 /**
- * Bounds the values that clients can make a host keep: those of views with arguments or per caller. A client's server
- * cannot do that, because it learns of a value's size too late.
+ * Bounds the values that clients can make a host keep. These are the values of views that have arguments or are per
+ * caller. A client's server cannot do that, because it learns of a value's size too late.
  */
 export class FeedBudget {
   readonly #limits: AppLimits
@@ -37,7 +37,7 @@ export class FeedBudget {
     this.#limits = limits
   }
 
-  /** Each sweep counts all feeds again, so those of a lost shard need no refund. */
+  /** Each sweep counts all feeds again, so the feeds of a lost shard need no refund. */
   reset(): void {
     this.#bytes.clear()
   }

@@ -58,7 +58,7 @@ export class ChangeTracker {
     const { number } = shardOfRow(key)
     const shard: ShardChanges = this.shards.get(number) ?? { end: { after: 0, changes: 0 }, firstRevisions: new Map() }
     this.shards.set(number, shard)
-    // A key of one element is that of the shard's record, which is rewritten with every batch of commits.
+    // A key of one element belongs to the shard's record, which is rewritten with every batch of commits.
     if (key.length === 1) shard.end = { after: version, changes: decode<ShardRecord>(value).changes ?? 0 }
     const commit = commitAt(key)
     if (commit === null) return

@@ -166,7 +166,7 @@ async function readRetainedTail(db: Holdfast, entity: EntityKey, revision: numbe
   }
 }
 
-/** Applies a tail's deltas, and encodes the state at those of the `revisions` that the tail covers. */
+/** Applies a tail's deltas, and encodes the state at each of the `revisions` that the tail covers. */
 function statesIn(
   { snapshot, commits, revision: last }: LogTail,
   revisions: readonly number[],

@@ -63,7 +63,7 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
     retentionHoldMs,
   }
   // Estimate when each shard's oldest unconsumed commit was made. It lies between the time of the consumer's position
-  // and that of the shard's last commit. With a large backlog, take the former. With a small one, take the latter:
+  // and the time of the shard's last commit. With a large backlog, take the former. With a small one, take the latter:
   // after an idle hour, the position is an hour old, although the one new commit has only just been made.
   const behindSinceMs = unconsumed.map((commits, shard) => {
     if (commits <= 0) return Number.POSITIVE_INFINITY

@@ -34,7 +34,8 @@ export async function* listFailures(
   for (const shard of shardsOf(type).slice(first)) {
     if (!records[shard.number]?.failures?.[kind]) continue
     const prefix = keys.index(shard, 'failures')
-    // Appending null gives the smallest key after that of `after`. Numbers sort after strings, so 0 is beyond all ids.
+    // Appending null gives the smallest key that follows the key of `after`. Numbers sort after strings, so 0 is beyond
+    // all ids.
     const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key, value } of db.scan<EntityFailure[]>({ start, end: [...prefix, 0] })) {
       const failure = value.find((each) => each.kind === kind)

@@ -68,7 +68,7 @@ export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
 /**
  * Works out which turns and steps a restart from `step` would discard, without changing anything.
  *
- * @throws RejectedError if the run is not that of a function, or has no such step.
+ * @throws RejectedError if the workflow is not a function, or the run has no such step.
  */
 export async function readRestartPlan(
   db: Holdfast,

@@ -88,7 +88,7 @@ export async function readIndexKeys(
 
 /**
  * Returns labels such as `cart@2` for the types that a host serves. Only a user's entity types show a version. The
- * version of a workflow or another built-in type is that of Holdfast's storage format, and would only confuse.
+ * version of a workflow or another built-in type only describes Holdfast's storage format, and would confuse.
  */
 function hostedTypeLabels(
   { entityTypes }: Pick<HostRow, 'entityTypes'>,
@@ -127,7 +127,8 @@ export async function* entityIds(
   const first = after === undefined ? 0 : shardNumber(after, type.shards)
   for (const shard of shardsOf(type).slice(first)) {
     const prefix = keys.index(shard, index)
-    // Appending null gives the smallest key after that of `after`. Numbers sort after strings, so 0 is beyond all ids.
+    // Appending null gives the smallest key that follows the key of `after`. Numbers sort after strings, so 0 is beyond
+    // all ids.
     const start = after !== undefined && shard.number === first ? [...prefix, after, null] : prefix
     for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true })) yield parseIdIndexKey(key).id
   }

@@ -84,7 +84,10 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
   }
 }
 
-/** Whether the run is done with the values of `round`. Those of the previous round may be the current round's input. */
+/**
+ * Whether the run is done with the values of `round`. The values of the previous round may be the current round's
+ * input.
+ */
 function hasDropped(run: RunState, round: number): boolean {
   return round < (run.function?.round ?? 0) - 1
 }

@@ -56,7 +56,9 @@ export function encodedArray(items: readonly Uint8Array[]): Uint8Array {
   return Buffer.concat([header, ...items])
 }
 
-/** The large values of one app. Each workflow has a bucket for those of its root runs and their descendants. */
+/**
+ * The large values of one app. Each workflow has a bucket for the large values of its root runs and their descendants.
+ */
 export class ValueStorage {
   readonly #db: Holdfast
   readonly #app: string
@@ -83,7 +85,7 @@ export class ValueStorage {
   }
 
   /**
-   * Returns the whole encoded value, even if the reference names an item. `scope` is that of the run that needs it.
+   * Returns the whole encoded value, even if the reference names an item. `scope` belongs to the run that needs it.
    *
    * @throws HoldfastError `NOT_FOUND` if it is gone, or belongs to another run.
    */
@@ -102,8 +104,8 @@ export class ValueStorage {
 
   /**
    * Loads a *paged* value: the results of a step that has started one child run per item of a list. They were stored in
-   * pages as they arrived. `key` is that of the last page, and each page links to the previous one. A result may itself
-   * be a reference. An item without a result is undefined.
+   * pages as they arrived. `key` names the last page, and each page links to the previous one. A result may itself be a
+   * reference. An item without a result is undefined.
    */
   async #loadResults({ $largeValue: { key, length = 0 } }: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
     const items = new Array<Uint8Array>(Math.min(length, CHILDREN_MAX)).fill(encodeRunValue('a result', undefined))

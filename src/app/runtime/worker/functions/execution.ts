@@ -1,5 +1,5 @@
 /**
- * Runs the code of a workflow function, and records what it asks for.
+ * Runs the code of a workflow function, and records the steps that it requests.
  *
  * - In a *turn*, the function receives the outcome of one step, and runs until it has to wait. A turn is either *live*
  *   (taken for the first time) or *replayed* from the journal, which lists the committed turns.
@@ -8,6 +8,10 @@
  * - A *mark* is a name in a turn's `patches`. It records a live decision, so that a replay decides in the same way.
  * - A run *unwinds* after it was cancelled or has failed: the function still takes turns, so that it can clean up.
  * - A *cause* is the hash from which a step's idempotency key is derived.
+ *
+ * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`. An *inline step* runs its *body* on the
+ *   function's own worker. A step is *open* until the function has received its outcome. A *node* is a step as the run
+ *   stores it.
  */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
@@ -59,8 +63,8 @@ import { hashOf } from './value-hash.js'
 /** What a node takes in the run's state, apart from its name and spec. */
 const NODE_BYTES = 200
 /**
- * A larger result of an inline step that has a compensation is stored outside the run. With this limit, the results of
- * all inline steps that can run at once fit into the run's state.
+ * The run keeps the result of an inline step that has a compensation. A larger result is stored outside the run. With
+ * this limit, the results of all inline steps that can run at once fit into the run's state.
  */
 const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
@@ -138,18 +142,24 @@ export class Execution implements ContextTarget {
   readonly #calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #patches = new Map<string, boolean>()
-  /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
+  /**
+   * Maps the error of each failed step to the step's name. An error that the function itself has made is not in here.
+   */
   readonly #stepErrors = new Map<unknown, string>()
   readonly #watcher: NondeterminismWatcher | null
   readonly #variables: CapturedVariables | null
   /**
-   * The first step of a round that reads an unstable key (see `#withKeyCheck`) causes a warning for the next live turn.
+   * The warning that a step has read an idempotency key which could change after a restore (see `#withKeyCheck`). There
+   * is at most one per round, and the next live turn records it.
    */
   #keyWarning: { readonly message: string; isRecorded: boolean } | null = null
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
-  /** Becomes true with the first turn after `isUnwinding` was set. It is marked, and so is the same in a replay. */
+  /**
+   * Becomes true with the first turn after `isUnwinding` was set. That turn gets a mark, so a replay sets this at the
+   * same point.
+   */
   #hasBegunUnwinding = false
   #turn: TurnActions | null = null
   /** The journal's version of the current turn, or null if the turn is live. */
@@ -242,12 +252,13 @@ export class Execution implements ContextTarget {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
+    // The first value is the receiver's id. The command's arguments follow.
     if (partial.type === 'command') expectCommandFits(values.slice(1))
     const baseName = nodeNames([{ inputs: [], ...partial }])[0]!
     const name = this.#uniqueName(baseName)
     const compensated = partial.compensates === undefined ? undefined : this.#actions.steps[partial.compensates]!.name
     if (compensated !== undefined) this.#keepResultSmall(compensated)
-    // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
+    // The hash is computed from the values themselves, so it does not depend on which of them are stored apart.
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
     const scope = this.scopes.current
     const spec: NodeSpec = {
@@ -256,6 +267,7 @@ export class Execution implements ContextTarget {
       ...(scope.isNonCancellable && { isNonCancellable: true }),
     }
     const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
+    // These values are hashed, so that a replay can check that it asks for the same step.
     const compared = spec.question === undefined ? values : [spec.question]
     const hash = compared.length > 0 ? hashOf(compared) : undefined
     const promise = new StepPromise(this.#calledCallbacks)
@@ -308,7 +320,10 @@ export class Execution implements ContextTarget {
     return this.#actions.steps.findLastIndex((step) => step.name === name)
   }
 
-  /** Implements `ctx.patched`: true, unless the first call is in a replayed turn that older code has taken. */
+  /**
+   * Implements `ctx.patched`. The first call for a name decides the answer for the round. It is false only if that call
+   * is in the replay of a turn that was first taken by older code, without the patch.
+   */
   patched(name: string): boolean {
     if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
     return this.#patches.get(name) === true
@@ -342,7 +357,10 @@ export class Execution implements ContextTarget {
     return { onUnstableKey: () => this.#onUnstableKey(body.id), ...body }
   }
 
-  /** Production only warns, because the key is right until a restore, and a stuck payment would do more harm. */
+  /**
+   * In development, this is an error. In production it is only a warning: the key is correct unless there is a restore,
+   * and stopping a run in the middle of a payment would do more harm.
+   */
   #onUnstableKey(step: string): void {
     const problem = `the step ${step} reads its idempotencyKey, which changes if an earlier result or signal differs after a restore`
     const message = `${problem}; say what the step is for, as in ctx.step('${step}', { subject: orderId }, …)`
@@ -361,7 +379,8 @@ export class Execution implements ContextTarget {
   }
 
   /**
-   * A step is identified by its arguments or its `subject`. An inline step without one has only the function's history.
+   * A step is identified by its arguments or its `subject`. An inline step has no arguments, so without a `subject` it
+   * is identified by all that the function has received so far.
    */
   #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
     if (spec.type === 'step' && step.subject === undefined) return this.causes.fromHistory(step.name)
@@ -416,7 +435,10 @@ export class Execution implements ContextTarget {
     })
   }
 
-  /** Whether the function's code goes on. Unlike `takesTurns`, this is the same in a replay. */
+  /**
+   * Whether the function's code goes on. (This has nothing to do with live turns.) Unlike `takesTurns`, this is the
+   * same in a replay.
+   */
   get #isLive(): boolean {
     return this.ending === null || this.ending.type === 'failed' || this.#hasBegunUnwinding || this.#hasCleanup
   }
@@ -601,13 +623,17 @@ export class Execution implements ContextTarget {
     return use === 1 ? name : `${name}#${use}`
   }
 
-  /** The run keeps the result for a compensation, and so could run out of room after the step has had its effect. */
+  /**
+   * Lowers the size above which an inline step's result is stored outside the run. The run must keep that result for
+   * the compensation. It could otherwise run out of room after the step has had its effect.
+   */
   #keepResultSmall(step: string): void {
     const open = this.#open.get(step)
     if (open?.body === undefined || open.body.isTransaction) return
     open.body = { ...open.body, inlineBytesMax: COMPENSATED_BYTES_MAX }
   }
 
+  /** Enforces the limits of a round, but only in live turns: what has been committed must always replay. */
   #countStep(): void {
     this.#stepCount++
     if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
@@ -616,7 +642,7 @@ export class Execution implements ContextTarget {
   }
 }
 
-/** Returns what the promise of a step resolves to. */
+/** Returns the value that the function gets when it awaits a step. */
 function resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
   const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
   if (type === 'handler') return { value, update: outcome.update } satisfies Received

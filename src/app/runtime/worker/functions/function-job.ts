@@ -3,8 +3,11 @@
  *
  * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The worker *reports* its
  * turns to the host that owns the run, which commits them as the *entries* of the run's journal. *Inline steps* are
- * those of `ctx.step`, whose bodies run on this same worker. A *fault* is an error that stops the function without
+ * made by `ctx.step`, and their bodies run on this same worker. A *fault* is an error that stops the function without
  * failing its run: a misuse of `ctx`, a replay that differs from the journal, or an unexpected exception.
+ *
+ * An *execution* is one call of the function in memory. Between jobs it is cached, which saves replaying the journal. A
+ * job takes one of the worker's *slots*. The worker is *draining* while it stops, or while the app is paused.
  */
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { decode, encode } from '../../../model/entity/values.js'
@@ -31,7 +34,10 @@ import { type InlineResult, InlineSteps, type InlineStepsHost, RESULTS_BYTES_TAR
 import { JournaledExecution } from './journaled-execution.js'
 import { microtasksDrained } from './microtasks.js'
 
-/** After this time, a job starts no more steps if other jobs wait for its slot. A busy loop would keep it forever. */
+/**
+ * After this time, a job starts no more steps if other jobs wait for its slot. Otherwise a function that loops over
+ * steps would keep the slot forever.
+ */
 const SLOT_SHARE_MS = 10_000
 /**
  * Each attempt that blocks the event loop kills a host, and a deterministic function will block again. The second
@@ -85,8 +91,10 @@ export class FunctionJob implements WorkerJob {
    * useless.
    */
   #isStale = false
+  /** Inline steps were given up while they were running, because the function has misused `ctx`. */
   #hasAbandonedSteps = false
   #hasLoggedFault = false
+  /** The run has announced new work since the last cycle. */
   #isWoken = false
   #onWake = () => {}
 
@@ -156,8 +164,9 @@ export class FunctionJob implements WorkerJob {
     const cached = entries === 0 ? undefined : await this.#host.executions.take(this.#cacheKey)
     const isUsable = cached !== undefined && cached.entries <= entries && cached.execution.fault === null
     if (!isUsable) return this.#resume(this.#newExecution())
-    // In development, a new execution only checks the journal. The cached one goes on, because only it has the variables
-    // that step bodies have assigned, and a later replay can then expose those.
+    // In development, replay the journal in a new execution first, to check that the function is deterministic. Then go
+    // on with the cached one. If a step's body has wrongly assigned a variable of the function, only the cached
+    // execution has that value, so a later replay will differ and expose the mistake.
     if (this.#host.ports.checksReplay) {
       await this.#resume(this.#newExecution())
       if (this.#fault !== null || this.isStopped) return
@@ -181,7 +190,8 @@ export class FunctionJob implements WorkerJob {
       await this.#function.catchUp(entries)
     } catch (error) {
       if (!isMissingRow(error)) throw error
-      // This job may have started before the last entries were committed. The reply to an empty report waits for that.
+      // This job may have started before the last entries were committed. So send an empty report: its reply comes only
+      // after that commit.
       await this.#sendReport({ entries, results: [], turns: [], state: 'busy' })
       if (!this.isStopped) await this.#function.catchUp(entries)
     }
@@ -210,12 +220,13 @@ export class FunctionJob implements WorkerJob {
   /** Stores the large values of a turn outside the run, before the turn is reported. */
   async #store(values: readonly PendingValue[]): Promise<void> {
     // This job may have started before its run was committed, and the garbage collector deletes the values of a run
-    // that it cannot find. The reply to an empty report waits for that commit.
+    // that it cannot find. So send an empty report: its reply comes only after that commit.
     if (this.#sequence === 0)
       await this.#sendReport({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
     await Promise.all(values.map((value) => this.#host.values.store(value, () => !this.isStopped)))
   }
 
+  /** Starts and stops inline steps as the run's last reply has asked, and decides whether the job should leave. */
   #updateSteps(): void {
     const { attempts, isStopping } = this.#work
     const { execution } = this.#function
@@ -268,7 +279,7 @@ export class FunctionJob implements WorkerJob {
     { mayHaveSignals }: { mayHaveSignals: boolean },
   ): Promise<TurnReport[]> {
     if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
-    // A turn may be as large as a result, and both must fit into one message.
+    // A report must fit into one message, and a turn may be as large as a result. So report a large result alone.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
     this.#function.execution.causes.round = this.#start.cause
     this.#function.execution.isUnwinding = this.#work.isUnwinding
@@ -286,7 +297,8 @@ export class FunctionJob implements WorkerJob {
    */
   #stateAfter(turns: readonly TurnReport[]): FunctionReport['state'] {
     if (this.#steps.isRunning || this.#steps.hasResults) return 'busy'
-    // The repair of a fault is worked out from the journal, so the turns before it are committed first.
+    // The advice on how to repair a fault is worked out from the journal. So commit the earlier turns first, and report
+    // the fault in the next cycle.
     if (this.#fault !== null) return turns.length > 0 ? 'busy' : 'leaving'
     return this.#isLeaving ? 'leaving' : 'idle'
   }
@@ -357,6 +369,9 @@ export class FunctionJob implements WorkerJob {
       reply.refusal === undefined ? null : { type: 'threw', error: faultError('WorkflowError', reply.refusal) }
   }
 
+  /**
+   * Ends the job. If the function is only waiting, and matches the journal, its execution is cached for the next job.
+   */
   #end(isSuspended: boolean): void {
     const isCurrent = isSuspended && !this.#isStale && !this.#isCancelled && this.#fault === null
     this.abort('the job of the function has ended')

@@ -1,7 +1,7 @@
 /**
- * *Inline steps* are those of `ctx.step` and `ctx.transaction`. Their bodies are closures of a workflow function, so
- * they run on the worker that has the function's job. The run lists the attempts that it wants in each reply to that
- * job.
+ * *Inline steps* are the workflow steps made by `ctx.step` and `ctx.transaction`. Their bodies are closures of a
+ * workflow function, so they run on the worker that has the function's job. The run lists the attempts that it wants in
+ * each reply to that job.
  */
 import { encode } from '../../../model/entity/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
@@ -37,9 +37,9 @@ export interface InlineStepsHost extends ExecutionHost {
 }
 
 /**
- * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, like that of a task, and
- * this class stands in for its worker. The attempt's outcome goes into the function's next report. Its *notices* (such
- * as progress), and a *late* result that comes after it was given up, are sent by themselves, like those of a task.
+ * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, as it is for a task, and
+ * this class stands in for its worker. Two kinds of report are sent separately, again as for a task: *notices*, such as
+ * progress, and a *late* result that comes after the attempt was given up.
  */
 export class InlineSteps implements ExecutionHost {
   readonly ports: ExecutionHost['ports']
@@ -138,7 +138,7 @@ export class InlineSteps implements ExecutionHost {
     this.resend(this.#results.splice(0).map(({ report }) => report))
   }
 
-  /** Sends results one by one, like those of tasks, because no report of the function will carry them. */
+  /** Sends results one by one, as tasks do, because no report of the function will carry them. */
   resend(reports: readonly Uint8Array[]): void {
     for (const report of reports) this.#worker.sendReport(this.#job, report, () => {})
   }

@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 
 export interface Branch {
-  /** The names of its open steps, including those of nested branches. */
+  /** The names of its open steps, including the steps of nested branches. */
   readonly steps: Set<string>
   hasLost: boolean
   /** How many steps it has asked for since it lost. */

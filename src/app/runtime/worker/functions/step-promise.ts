@@ -14,7 +14,8 @@ export type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknow
  * - A combinator passes the same callback to all its promises for an outcome that *decides* it, such as any result in
  *   `race`, or a rejection in `all`. So if another step has called one of our callbacks, that combinator is decided.
  *
- * It sees only direct uses, and not those of a derived promise, such as that of an async function.
+ * It sees only direct uses. It cannot see who waits for a derived promise, such as the one that an async function
+ * returns.
  */
 export class StepPromise extends Promise<unknown> {
   /** The callbacks that the steps of one execution have called. */

@@ -27,7 +27,7 @@ export interface StepTarget {
    * *fault*, and the result is undefined. Nothing is thrown, so the function cannot catch its own misuse and go on.
    */
   guard<T>(what: string, action: () => T): T | undefined
-  /** Adds a step to the current turn. `body` is that of an inline step. */
+  /** Adds a step to the current turn. Only an inline step has a `body`. */
   addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep
   /** Ends an open step that only waits, such as a timer or signal, without an outcome. Its promise is not settled. */
   closeWait(wait: ClosedWait): void
