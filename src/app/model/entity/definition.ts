@@ -1,3 +1,11 @@
+/**
+ * Defines entity types. `entity()` validates the user's options, and turns them into an `EntityDefinition`, the form
+ * that the runtime uses. Workflows, consumers, limiters and the scheduler are *built-in* types with the same form.
+ *
+ * This file also collects definitions from an app's modules, looks up their handlers, and validates names and ids. A
+ * *brand* is a symbol property by which a definition is recognized, even if another copy of the SDK has created it.
+ */
+
 import {
   expectArgument,
   expectNoExtraArguments,
@@ -44,7 +52,10 @@ export type { EntityCategory }
 
 /** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
 export interface EntityDefinition {
-  /** A label for the type's registration and for messages. The kernel never asks for it, but for the fields below. */
+  /**
+   * A label for the type's registration and for messages. The code that runs entities does not branch on it. It uses
+   * specific fields instead, such as `isUserCode` and `log`.
+   */
   readonly category: EntityCategory
   /** Whether a user wrote the handlers and reducers. If not, they are built in and trusted. See execution.ts. */
   readonly isUserCode: boolean
@@ -75,15 +86,18 @@ export interface EntityDefinition {
   readonly presence: PresenceDefinition | undefined
   readonly live: LiveDefinition | undefined
   /**
-   * For built-in types: receives the context, each settled `PendingMessage` and its `Outcome`, even a successful or
-   * unknown one. Such a type has no dead letters.
+   * For built-in types: called for each `PendingMessage` whose delivery has ended, with its `Outcome`. Unlike
+   * `onRejected`, it is also called if the outcome is a success or is unknown. Such a type has no dead letters.
    */
   readonly onSettled?: (ctx: never, message: never, outcome: Outcome) => void
-  /** Returns the trace that all the entity's messages belong to, whichever call causes them. Only runs have one. */
+  /** Returns the trace for all of the entity's messages, whichever call causes them. Only runs have one. */
   readonly traceparentOf?: (state: unknown) => string | undefined
   /** For built-in types: returns the warning to log once an event is committed, if there is one. */
   readonly warningOf?: (event: string, data: unknown, id: string) => string | undefined
-  /** Computes the listing. Set only for types that are indexed by status. */
+  /**
+   * Computes the *listing*, which is what the indexes of runs say about the entity. Set only for types that are indexed
+   * by status.
+   */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
@@ -132,8 +146,8 @@ const ID_LENGTH_MAX = 256
  * ```
  */
 export function entity<
-  // The compiler checks named functions before it infers a state from an `initialState` with a parameter. Until then, it
-  // assumes the default, and every function accepts `never`.
+  // If `initialState` has a parameter, the compiler checks named reducers and commands before it has inferred `S`. It
+  // uses this default meanwhile, and `never` is the only type that every function accepts.
   S = never,
   E = unknown,
   C extends Commands<S, E> = Commands<S, E>,
@@ -148,8 +162,9 @@ export function entity<
   By extends 'any' | readonly string[] = 'any',
 >(
   type: Type,
-  // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
-  // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
+  // `Reducers<S>` is not a constraint of `E`, because the reducers would then be typed before `S` is inferred from
+  // `initialState: (id) => …`. `Reducers` comes first in the intersection, so that a truncated type error about a
+  // reducer still mentions it.
   model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
   behavior: EntityBehavior<S, E, C, V, W, I, LV> &
     CreatedByOption<By, X> & {
@@ -243,8 +258,8 @@ export function entity<
 }
 
 /**
- * Defines the entity type behind a workflow or consumer. Its commands accept only calls from run and consumer handles
- * and messages from entities, both of which have a slash in the caller name.
+ * Defines the entity type behind a workflow or consumer. Its commands accept only messages from entities, and calls
+ * from the handles of runs and consumers. Those are the only callers with a slash in their names.
  */
 export function builtInEntity<S, E extends Reducers<S>>(
   category: EntityCategory,
@@ -334,6 +349,7 @@ export function workflowsIn(modules: readonly object[]): EntityDefinition[] {
   return [...exportedBy(modules, isWorkflow, ({ type, workflowVersion }) => `${type}@${workflowVersion}`).values()]
 }
 
+/** Whether a value is any kind of definition: an entity type, workflow, consumer, task, schedule or limit. */
 export function isRunnable(value: unknown): boolean {
   return isDefinition(value) || [TASK_BRAND, SCHEDULE_BRAND, LIMIT_BRAND].some((brand) => hasBrand(value, brand))
 }

@@ -2,9 +2,9 @@
  * The queue of a limiter, which can be of any length.
  *
  * Each waiter gets a fixed position when it arrives, as in start-time fair queuing: its *round* is one higher than the
- * round of the last waiter in its *flow*. If there is no such waiter, it gets the next round to be served. A flow is a
- * priority and a hash of the fairness key. Serving positions in ascending order is therefore round-robin, and one
- * ordered scan reads the queue.
+ * round of the last waiter in its *flow*. Failing that, it is the next round to be served. A flow is a priority and a
+ * hash of the fairness key. Serving positions in ascending order is therefore round-robin, and one ordered scan reads
+ * the queue.
  *
  * The front of the queue is in the limiter's state. The rest *overflows* into one row per waiter, and `LimiterDriver`
  * moves it to the front in pages.

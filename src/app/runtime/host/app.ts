@@ -186,7 +186,10 @@ class AppImpl implements App {
   #workerTimeouts: WorkerTimeouts
   readonly #timerCancels: (() => void)[] = []
   #hosting: Hosting | null = null
-  /** It outlives `#hosting`, because a deployed host reports its load until its last HTTP request has ended. */
+  /**
+   * Measures the host's load. It outlives `#hosting`, because a deployed host reports its load until its last HTTP
+   * request has ended.
+   */
   #sampler: LoadSampler | null = null
   /** Set once the host has given up its shards, or the app has closed. It stops heartbeats and polls. */
   #hasLeft = false

@@ -54,7 +54,10 @@ export class IndexRegistrar {
     }
   }
 
-  /** Drops and purges unused indexes, and registers again those that were dropped while this host seemed dead. */
+  /**
+   * Drops and purges unused indexes. If other hosts have dropped this host's indexes because it seemed dead, it
+   * registers them again.
+   */
   tick(): void {
     const { definitions, router } = this.#host
     for (const [type, catalog] of router.directory.indexes) {
@@ -84,7 +87,10 @@ export class IndexRegistrar {
     })
   }
 
-  /** Takes at most one step: corrects the list of indexes, or else the current release, or else purges dropped rows. */
+  /**
+   * Does the first of these that is needed: correct the list of indexes, correct the current release, or purge the rows
+   * of dropped indexes.
+   */
   async #maintain(definition: EntityDefinition, catalog: IndexCatalog): Promise<void> {
     const { router, ports, name } = this.#host
     const { type, shards } = definition

@@ -20,8 +20,9 @@ const FAILURES_PER_ENTITY_MAX = 5
 const TEXT_LENGTH_MAX = 1_500
 
 /**
- * Stores why the entities of a shard cannot make progress. A failed step commits nothing, so the log cannot tell. The
- * shard record counts the failing entities, so that a reader finds them without visiting the others (decision 0089).
+ * Stores why the entities of a shard cannot make progress. A timer or another background handler that fails commits
+ * nothing, so the log does not show the failure. The shard record counts the failing entities, so that a reader finds
+ * them without visiting the others (decision 0089).
  *
  * The rows are only for operators. No decision of a host depends on them.
  */
@@ -146,12 +147,14 @@ export class FailureIndex {
 }
 
 /**
- * Returns whether the work that has failed still has to be done. A failed load has not, since the entity has just run.
+ * Returns whether the work that has failed still has to be done. For a failed load it is false, because the entity has
+ * evidently been loaded since.
  */
 function isPending(
   { kind, subject, since, messageId }: EntityFailure,
   { timers, messages, present }: PendingWork,
 ): boolean {
+  // The *tick* of a game loop runs only while callers are *present*, which means that they watch the entity.
   if (kind === 'tick') return present.size > 0
   if (kind === 'presence') return true
   if (kind === 'timer') return timers.dueMsOf(subject) === since

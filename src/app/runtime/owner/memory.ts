@@ -1,3 +1,11 @@
+/**
+ * Decides which entities stay in a host's memory, and in which form.
+ *
+ * An *activation* is an entity in memory. Its state is either *unpacked* (objects, ready for use) or *packed* (encoded,
+ * and much smaller). A *sweep* is the periodic pass over all activations. A *tick* here is one turn of the event loop.
+ * A *feed* holds the value of a watched view. An entity is *dormant* if its type knows that it will not be needed soon.
+ */
+
 import { expectOptions } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import type { MemoryOptions } from '../../model/app-types.js'
@@ -129,6 +137,7 @@ export class MemoryManager {
     this.#isEvicting = false
     this.activations = all.length
     this.#bytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
+    // Recently used entities have a `usedMs` of Infinity. The difference of two is NaN, which `|| 0` turns into a tie.
     for (const activation of all.filter(({ isIdle }) => isIdle).sort((a, b) => a.usedMs - b.usedMs || 0)) {
       if (
         this.activations <= EVICTION_TARGET_RATIO * limits.activationsMax &&

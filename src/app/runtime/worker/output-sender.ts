@@ -21,7 +21,10 @@ export interface OutputChannel {
   send(request: RunRequest, respond: Respond): void
 }
 
-/** Chunks share a buffer, because an object for each would take many times the size of a token. */
+/**
+ * Chunks are often tiny, such as the tokens of a language model. So they share a buffer, instead of each being an
+ * object.
+ */
 interface Batch {
   buffer: Buffer
   length: number

@@ -37,6 +37,7 @@ export class BatchEffects {
   messageBytes = 0
   /** Whether the handler has changed an object between two of its writes or messages. */
   hasReusedObject = false
+  /** Identifies this call of the handler. It may change its own objects, but not those that another call has used. */
   readonly #owner = Symbol()
 
   /**
@@ -50,7 +51,9 @@ export class BatchEffects {
   }
 }
 
-/** The consumers for which `runHandler` has made its second call, which it does only once for each. */
+/**
+ * The consumers whose handlers have been called a second time, to check for a shared object. That is done only once.
+ */
 const probed = new WeakSet<ConsumerDefinition>()
 
 /**

@@ -17,7 +17,7 @@ import {
   type StoredIndex,
 } from '../../storage/indexes/read.js'
 
-/** The delays between reads of an index that is still being built. A small index is ready before they are used up. */
+/** The delays between reads of an index that is still being built. A small index is ready before the last attempt. */
 const NOT_READY_DELAYS_MS = [50, 200, 750, 2_000]
 /** After this long without the store, watchers learn that their page may be outdated. */
 const WATCH_TIMEOUT_MS = 10_000
@@ -41,7 +41,7 @@ export function listNotReadyError(type: string): HoldfastError {
  */
 export class WatchedPage {
   readonly watchers: ViewWatchers
-  /** The index of the last read, or null if that has failed. */
+  /** The index that the last read has used, or null if that read failed. */
   index: StoredIndex | null = null
   /** The encoded size of the last page that was read. */
   bytes = 0

@@ -1,6 +1,6 @@
 /**
  * The owner's side of `App.eraseHistory`, which removes an entity's past events and outcomes, for example to forget a
- * person (decision 0142). The current state stays. The steps are:
+ * person (decision 0142). The current state stays. The stages are:
  *
  * 1. Check that nothing still needs the history: no undelivered message, dead letter or consumer. Otherwise return an
  *    `Obstacle`, a text that tells the operator what to resolve.
@@ -8,7 +8,7 @@
  * 3. Blank that snapshot's commit, and delete all older rows of the log and their other copies.
  * 4. If the entity is deleted, remove the snapshot too, and leave only a tombstone.
  *
- * Every step can be repeated, so a retry completes the work.
+ * Every stage can be repeated, so a retry completes the work.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -76,16 +76,17 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
 }
 
 /**
- * Notes the time of the erasure in the shard's record. Backups still hold the history, and this makes a partial restore
- * from an earlier backup ask before it brings an entity back.
+ * Notes the time of the erasure in the shard's record. Older backups still hold the history. A partial restore from one
+ * of them sees this time, and asks the operator before it brings an entity back.
  */
 function recordErasure(shard: CleanedShard): Promise<void> {
   shard.fence.summary.historyErasedAt = shard.nowMs()
+  // An empty batch writes the shard's record.
   if (shard.phase === 'owned') shard.commits.add([])
   return shard.commits.flushed()
 }
 
-/** `prefix` is followed by a revision in the keys. */
+/** Whether there is a row with the key `[...prefix, r, …]` for any revision `r` up to the given one. */
 async function hasRowsUpTo(shard: CleanedShard, prefix: RowKey, revision: number): Promise<boolean> {
   for await (const page of pages(shard, { start: prefix, end: [...prefix, revision + 1] })) return page.length > 0
   return false
@@ -119,8 +120,8 @@ async function writeSnapshot(shard: CleanedShard, id: string): Promise<number> {
 
 /**
  * Returns an obstacle if a consumer has not read the shard up to the store `version`, or has dead-lettered one of the
- * entity's commits up to `upTo`. A consumer that missed the commit which removes a user would keep that user in its
- * output for ever.
+ * entity's commits up to `upTo`. Erasing unread commits is not safe. For example, a consumer that missed the deletion
+ * of a user would keep that user in its output for ever.
  */
 async function findConsumerObstacle(
   shard: CleanedShard,

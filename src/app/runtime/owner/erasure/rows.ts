@@ -108,9 +108,9 @@ export function eraseLog(shard: CleanedShard, key: EntityKey, revision: number):
 }
 
 /**
- * An idempotency record stores the outcome of a call that had an idempotency key. This replaces an entity's records, up
- * to a store version, with ones that have neither the outcome nor the entity's id, but still keep their calls from
- * running again. Returns their number.
+ * An idempotency record stores the outcome of a call that had an idempotency key. This replaces the entity's records
+ * that were written up to a store version, and returns their number. The replacements contain neither the outcome nor
+ * the entity's id, but they still keep the calls from running again.
  */
 export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToVersion: number): Promise<number> {
   const { idempotencyRecordMs } = shard.host.ports.limits

@@ -29,8 +29,9 @@ interface Page {
 }
 
 /**
- * Builds and refreshes the indexes of an owned shard, by visiting its entities in the order of their ids. A visit writes
- * through the entity's activation, and so is ordered with its commands. The next owner resumes after the last page.
+ * Builds and refreshes the indexes of an owned shard, by visiting its entities in the order of their ids. A visit loads
+ * the entity into memory (its *activation*) and writes from there, so it cannot race with the entity's commands. The
+ * next owner resumes after the last page.
  */
 export class IndexBuilder {
   isWorking = false
@@ -68,8 +69,8 @@ export class IndexBuilder {
   })
 
   /**
-   * Returns the lowest position of any build or refresh. Working there lets it catch up with the others, after which
-   * one load of an entity serves them all.
+   * Returns the lowest position of any build or refresh. Working on the one that is furthest behind lets it catch up
+   * with the others. From then on, one load of an entity serves them all.
    */
   #nextId(): string | undefined {
     const { builds, progress } = this.#shard.indexes
@@ -112,6 +113,7 @@ export class IndexBuilder {
     return { from, ids: ids.slice(0, limit), next: ids[limit] ?? null }
   }
 
+  /** Waits until the host's limit on the rate of index builds allows this many entities to be loaded. */
   #waitForTurn(entities: number): Promise<void> {
     return new Promise((resolve) => {
       this.#cancelTurn = this.#shard.host.ports.clock.setTimer(this.#pacer.reserve(entities), resolve)

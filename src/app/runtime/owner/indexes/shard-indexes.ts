@@ -50,27 +50,28 @@ export function indexingCodeOf({ ports, router }: HostServices, definition: Enti
 }
 
 /**
- * Keeps the index entries of a shard's entities in step with their states (decision 0135).
+ * Keeps the index entries of a shard's entities consistent with their states (decision 0135).
  *
- * Invariant: each change of a state either updates the entity's entries in the same batch, or removes them and makes the
- * index incomplete from that entity on. Progress lives in the shard's record, which is written with the *next* batch,
- * possibly ahead of rows that are already queued. So progress may be taken back at any time, but may advance only after
- * the rows that it covers are committed.
+ * Invariant: each change of a state either updates the entity's entries in the same batch, or removes them and makes
+ * the index incomplete from that entity on. Progress lives in the shard's record, which is written with the *next*
+ * batch, possibly ahead of rows that are already queued. So progress may be set back at any time, but may advance only
+ * after the rows that it covers are committed.
  */
 export class ShardIndexes {
   /** For each index, the entity with the lowest id that has lost its entries since the builder last cleared this. */
   readonly blockers = new Map<number, Blocker>()
   /**
-   * The indexes that are complete in this shard, and that a running host of this version declares. A step that does not fit
-   * them fails on every host, so no caller can take them out of service during a deploy (decision 0135).
+   * The indexes that are complete in this shard, and that a running host of this version declares. If a handler leaves
+   * a state that cannot be indexed in one of them, the handler fails, on every host. Otherwise a caller could make such
+   * an index incomplete, and so unusable, during a deploy (decision 0135).
    */
   inService: readonly IndexSpec[] = []
   readonly #shard: ShardServices
   readonly #onWork: () => void
   #catalog = EMPTY_CATALOG
   /**
-   * The indexes whose entries this code can compute, most important first. If an entity has more entries than it may
-   * have in all, it is left out of the last ones.
+   * The indexes whose entries this code can compute, most important first. An entity's total number of entries is
+   * limited. If it has too many, it is left out of the last indexes in this list.
    */
   #computable: { readonly index: RegisteredIndex; readonly spec: IndexSpec }[] = []
 
@@ -202,7 +203,10 @@ export class ShardIndexes {
     return new Map(results.map((result, at) => [this.#computable[at]!.index.id, result]))
   }
 
-  /** The entries that other code has computed stay right until the state changes. They count toward the limits too. */
+  /**
+   * Keeps the stored entries of the indexes that this code cannot compute. They stay correct until the state changes.
+   * They count toward the limits too.
+   */
   #keepUncomputable(computed: Map<number, EntriesOrError>, stored: StoredEntries): void {
     for (const { id } of this.#catalog.indexes.filter((index) => !computed.has(index.id))) {
       const kept = stored.get(id) ?? NO_ENTRIES

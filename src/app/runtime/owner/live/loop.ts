@@ -1,8 +1,8 @@
 /**
  * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
  * a periodic *checkpoint* stores it. Each present caller can set an *input*, such as a direction, which the ticks read.
- * A tick can also take a durable step, for example by emitting an event. Its result is then shown to watchers only once
- * that step is committed.
+ * A tick can also take a durable *step* (a state transition of the entity, which is committed), for example by emitting
+ * an event. Its result is then shown to watchers only once that step is committed.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
@@ -22,8 +22,9 @@ import { LiveViews } from './views.js'
 const WARNING_INTERVAL_MS = 10_000
 
 /**
- * The live state of an entity on its owner: it ticks while callers are present, and writes the checkpoints. It belongs
- * to the activation and not to the machine, so a reload after a failed command rewinds nothing.
+ * The live state of an entity on its owner: it ticks while callers are present, and writes the checkpoints. After a
+ * failed command, the entity's durable state (its *machine*) may be reloaded from the log. This object is kept outside
+ * the machine, so that such a reload does not rewind the live state.
  */
 export class LiveLoop implements Ticking {
   readonly views: LiveViews
@@ -34,7 +35,10 @@ export class LiveLoop implements Ticking {
   #hasStartedLoad = false
   #isTicking = false
   #nextWarningMs = 0
-  /** The results of ticks that could see an uncommitted revision, oldest first. Each revision has only its newest. */
+  /**
+   * The live states that watchers may not see yet, because their ticks have read an uncommitted revision of the durable
+   * state. They are ordered by revision, and only the newest is kept for each.
+   */
   #unpublished: { readonly revision: number; readonly value: object }[] = []
   /** Set while ticks keep failing. `retryAtMs` is a monotonic time. */
   #failure: { readonly count: number; readonly retryAtMs: number } | null = null
@@ -160,7 +164,10 @@ export class LiveLoop implements Ticking {
     shard.failures.onTickFailed(key.id, error)
   }
 
-  /** The read waits for the shard's writes, which may include a checkpoint or the deletion of an earlier activation. */
+  /**
+   * Reads the checkpoint. It waits for the shard's queued writes first, because those may update or delete the
+   * checkpoint.
+   */
   #load(): void {
     const { shard, key } = this.#activation
     this.#hasStartedLoad = true

@@ -16,7 +16,10 @@ import { HANDLER_BACKOFF, type SteppingEntity } from '../step-runner.js'
 import { LeaseTable } from './lease-table.js'
 import { type PresenceSweeper, sweepsIn } from './sweeper.js'
 
-/** An entity takes at most this many steps before it waits for their commit, so that other entities get a turn. */
+/**
+ * An entity runs at most this many presence handlers before it waits for their commit, so that other entities can run
+ * too.
+ */
 const STEPS_PER_BATCH_MAX = 256
 
 /** What `EntityPresence` uses of its `Activation`. */
@@ -128,6 +131,9 @@ export class EntityPresence {
     if (!this.#present?.has(caller) && !this.#retries.has(caller)) this.#needsCheck = true
   }
 
+  /**
+   * Takes note of the machine's stored set of present callers, and of whether the entity has been created or deleted.
+   */
   #observe({ pending, createdRevision }: EntityMachine): void {
     if (this.#present === null && pending.present.size > 0) {
       this.#inherited = { callers: new Set(pending.present), untilSweep: this.#leases.sweeps + sweepsIn(LEASE_MS) }
@@ -154,7 +160,10 @@ export class EntityPresence {
     return this.#createdRevision !== null && this.#leases.has(caller) ? 'onConnect' : null
   }
 
-  /** Arrivals come before departures, so that a room is not empty in between. Retries come last. */
+  /**
+   * Lists the handlers that are due. Arrivals come first, so that a chat room, say, never looks empty when one caller
+   * replaces another. Retries come last.
+   */
   #dueChanges({ exists }: EntityMachine): PresenceChange[] {
     const first: PresenceChange[] = []
     const retried: PresenceChange[] = []

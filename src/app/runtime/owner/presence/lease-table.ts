@@ -32,8 +32,8 @@ interface ServerLeases {
 /**
  * The leases on one entity, in the memory of its owner. There is one for each socket that watches the entity.
  *
- * The table counts sweeps instead of reading a clock. A host that was paused has read no renewals meanwhile, and must not
- * blame the callers for that.
+ * The table counts sweeps instead of reading a clock. If the host's process is paused, it reads no renewals, and by the
+ * clock all leases would expire. But it runs no sweeps either, so they survive.
  */
 export class LeaseTable {
   /** The number of sweeps so far. */
@@ -86,6 +86,7 @@ export class LeaseTable {
     this.#servers.set(name, server)
     server.sequence = sequence
     server.heardAtSweep = this.sweeps
+    // A *released* lease has ended. A *lapsed* one stays for now, but loses its input.
     for (const id of released) this.#remove(server, id)
     for (const id of lapsed) this.#setInput(server.byId.get(id), null)
     let hasRoom = true

@@ -48,6 +48,7 @@ export class EventWatchers {
     const { shard, key, committed } = this.#entity
     const confirmed: Respond = (reply) => shard.confirmOwnership(() => respond(reply))
     this.#usedMs = shard.host.ports.clock.monotonicMs()
+    // A watcher without a revision starts from now, and only needs to learn the current one.
     if (after === null) return confirmed({ type: 'events', updates: [], upTo: committed })
     // The watcher's revision may be from a log that has been purged.
     if (after > 0 && after < firstRevision) return confirmed(failure(trimmedError(key, after)))
@@ -56,13 +57,14 @@ export class EventWatchers {
       const callbacks = { done: respond, failed: (error: unknown) => respond(failureOf(error)) }
       return shard.commits.afterCommit(() => shard.read(() => this.#readEvents(after, revision), callbacks))
     }
+    // Before a watcher's first reply, confirm that this host still owns the shard, and so is not out of date.
     const poll = { after, respond: isFirst ? confirmed : respond, startedMs: this.#usedMs }
     if (!this.#maybeRespond(poll, isFirst)) this.#polls.push(poll)
   }
 
   record({ revision, commit }: Step): void {
     if (commit.events === undefined) return
-    // The copy does not keep the encoder's buffer alive.
+    // Copy the bytes, so that they do not keep the encoder's whole buffer alive.
     const bytes = encodeEvents(commit).slice()
     this.#updates.push({ revision, bytes })
     this.#bytes += bytes.length

@@ -5,6 +5,9 @@
  * Clients can multiply such feeds at will, so whoever creates one pays for its memory and CPU time. A view without
  * arguments that all callers share has only one feed. Its memory is free, and whoever changes the entity pays for
  * updating it.
+ *
+ * Memory is charged to *payers*, and CPU time to *accounts*. A *visitor* is an HTTP or socket client. A watcher's
+ * *cursor* says who the watcher is. A *sweep* is the host's periodic maintenance.
  */
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
@@ -17,11 +20,11 @@ export type FeedServices = Pick<ShardServices, 'host' | 'newFeedName'>
 
 interface Entry {
   readonly feed: ViewFeed
-  /** Whether a visitor without a name has chosen the feed's arguments. */
+  /** Whether a visitor that is not logged in has chosen the feed's arguments. */
   readonly isAnonymous: boolean
   /** Empty for a shared view without arguments, because no client can multiply those. */
   readonly payers: readonly Payer[]
-  /** Who pays for running the view after its first value. Empty in the same case. */
+  /** Who pays for running the view after its first value. It is empty whenever `payers` is. */
   readonly accounts: readonly CpuAccount[]
   /** The monotonic time of the first sweep after the feed's last use. Infinity if it was used since the last sweep. */
   usedMs: number
@@ -32,6 +35,7 @@ export class FeedTable {
   readonly #shard: FeedServices
   readonly #views: ReadonlyMap<string, ViewDefinition>
   readonly #entries = new Map<string, Entry>()
+  /** The number of entries with `isAnonymous`. */
   #anonymous = 0
 
   constructor(shard: FeedServices, views: ReadonlyMap<string, ViewDefinition>) {
@@ -51,7 +55,7 @@ export class FeedTable {
   use(viewKey: string, { view, args }: Omit<ViewInvocation, 'caller'>, cursor: ViewCursor): ViewFeed | null {
     const [caller, , , visitor] = cursor
     const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args })
-    // The name of a caller has no slash, and is not empty.
+    // Keys cannot collide, because the name of a caller has no slash, and is not empty.
     const key = `${invocation.caller ?? ''}/${viewKey}`
     const existing = this.#entries.get(key)
     if (existing !== undefined && this.#isThrottled(existing)) this.#drop(key, existing)
@@ -67,6 +71,7 @@ export class FeedTable {
     if (!this.#hasRoom(payers, isAnonymous) || this.#isThrottled({ accounts: creator })) return null
     const { memory, ports, cpuQuotas } = this.#shard.host
     const onResized = (growth: number) => this.#onResized(key, feed, growth)
+    // The position is -1 until the feed has a value. The creator always pays for that first one.
     const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, {
       onResized,
       meter: (evaluate) => cpuQuotas.meter(feed.recordedPosition === -1 ? creator : accounts, evaluate),
@@ -94,12 +99,16 @@ export class FeedTable {
     this.#anonymous = 0
   }
 
-  /** Drops unused feeds. `retained` adds up the history of the host's feeds, which is dropped beyond its budget. */
+  /**
+   * Drops unused feeds. Each feed keeps recent changes for watchers that lag, and adds their size to the host's total
+   * in `retained`. Once that total is over the budget, further feeds drop those changes.
+   */
   sweep(nowMs: number, retained: { bytes: number }): void {
     const { memory, ports } = this.#shard.host
     for (const [key, entry] of this.#entries) {
       entry.usedMs = Math.min(entry.usedMs, nowMs)
-      // A quarantine or time limit can end without a change of the state, so a failed view must run again.
+      // Drop a failed feed too, so that its view runs again. The cause, such as a temporary time limit, may have ended
+      // even though the state has not changed.
       if (nowMs - entry.usedMs >= LONG_POLL_MS || entry.feed.hasFailed) {
         this.#drop(key, entry)
         continue
@@ -111,7 +120,10 @@ export class FeedTable {
     }
   }
 
-  /** The watchers of a dropped feed create it again, if one of them has room. */
+  /**
+   * Charges a feed's growth, or drops the feed if its payers are over budget. Another watcher with room may then create
+   * it again.
+   */
   #onResized(key: string, feed: ViewFeed, growth: number): void {
     const entry = this.#entries.get(key)
     if (entry?.feed !== feed) return
@@ -133,13 +145,14 @@ export class FeedTable {
   #hasRoom(payers: readonly Payer[], isAnonymous: boolean): boolean {
     const { memory, ports } = this.#shard.host
     if (ports.limits.exceeds('entityFeedsMax', this.#entries.size + 1)) return false
-    // Anonymous clients get half of the feeds, so that they cannot lock out named callers, through however many servers.
+    // Anonymous clients may have only half of the feeds, so that they cannot lock out named callers. This is checked
+    // here, at the owner, because the clients may come through many servers.
     if (isAnonymous && ports.limits.exceeds('entityFeedsMax', 2 * (this.#anonymous + 1))) return false
     return memory.feeds.hasRoom(payers)
   }
 }
 
-/** An empty list takes one byte. */
+/** `args` is an encoded list, and an empty one takes one byte. */
 function hasArguments({ args }: ViewInvocation): boolean {
   return args.length > 1
 }

@@ -4,7 +4,8 @@
  * Each value has a *position*. For a view of the durable state, that is the entity's revision. For a view of the live
  * state, which a game loop changes in memory, it counts the published ticks. A value is first *recorded*, right after
  * the change. It is *published* to watchers only once that change is committed. Watchers then get an *edit*, which is
- * the difference from the value before as JSON text.
+ * the difference from the previous value, as JSON text. A *step* (`ViewStep`) here is one published change: an edit, or
+ * a whole new value.
  */
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -21,8 +22,8 @@ import { type ViewStep, viewStepBytes } from '../../base/messages.js'
  */
 const GROWTH_PER_CHARACTER_MAX = 3
 /**
- * Measuring a value means encoding it. That is repeated once its edits may have added `bytes` plus `ratio` times its
- * last size, so that the host's memory budget sees the growth.
+ * Measuring a value means encoding it. The host's memory budget must see a value grow, so it is measured again once its
+ * edits may have added more than `bytes + ratio * lastSize`.
  */
 const UNMEASURED_MAX = { bytes: 64 * 1024, ratio: 16 }
 
@@ -36,8 +37,8 @@ interface FeedAccounting {
 const UNCOUNTED: FeedAccounting = { onResized: () => {}, meter: (evaluate) => evaluate() }
 
 /**
- * A result that is recorded but not published. If too many were waiting, it has replaced the ones before it, back to
- * the position `since`. Otherwise `since` equals `position`.
+ * A result that is recorded but not published. If too many results are waiting, a new one replaces the last. `since` is
+ * the position of the earliest result that this one has replaced, or else it equals `position`.
  */
 interface PendingResult {
   readonly since: number
@@ -46,9 +47,9 @@ interface PendingResult {
 }
 
 /**
- * The results of one durable or live view, for all watchers with the same arguments and, if it matters, caller. It keeps
- * the newest value as frozen objects, and the edits that have led to it. Each value is diffed once, and is encoded only
- * if a watcher needs all of it, or it may have become too large.
+ * The results of one durable or live view, for all watchers with the same arguments. A `perCaller` view has a feed for
+ * each caller. It keeps the newest value as frozen objects, and the edits that have led to it. Each value is diffed
+ * once, and is encoded only if a watcher needs all of it, or it may have become too large.
  */
 export class ViewFeed {
   /**
@@ -67,14 +68,17 @@ export class ViewFeed {
   #encoded: Uint8Array | null = null
   /** The size of the value when it was last encoded, and an upper bound on its growth since. */
   #size = { measured: 0, added: 0 }
-  /** The published changes after the value at `#basePosition`, oldest first. That is -1 until there is a value. */
+  /**
+   * The published changes after the value at `#basePosition`, oldest first. `#basePosition` is -1 until there is a
+   * value.
+   */
   readonly #steps: ViewStep[] = []
   #basePosition = -1
   #stepBytes = 0
 
   constructor(name: string, invocation: ViewInvocation, limits: AppLimits, accounting = UNCOUNTED) {
     this.name = name
-    // The arguments are a view into a frame, which would otherwise stay in memory.
+    // Copy the arguments, because they point into a whole network frame, which would otherwise stay in memory.
     this.invocation = { ...invocation, args: new Uint8Array(invocation.args) }
     this.#limits = limits
     this.#accounting = accounting

@@ -3,6 +3,9 @@
  * same arguments. A process watches by long polling. Its poll has a *cursor* for each of its watchers, which names the
  * feed and the position of the value that the watcher has. The poll is answered as soon as any cursor is behind its
  * feed.
+ *
+ * The reply has *steps* (`ViewStep`), each of which is one change of a view's value. They are unrelated to the steps of
+ * entities or workflows. A *durable* view shows the entity's stored state, and a *live* view shows its game loop.
  */
 import type { ErrorCode } from '../../../../common/base/errors.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
@@ -28,7 +31,7 @@ import type { ViewFeed } from './view-feed.js'
 export interface PollRules {
   /** Brings a feed up to date. Returns false if the whole poll must wait, because this watcher may not see it yet. */
   prepare(feed: ViewFeed, cursor: ViewCursor): boolean
-  /** Returns the changes for a watcher that has no value of this feed. None makes it wait. */
+  /** Returns the changes for a watcher that has no value of this feed. An empty list makes the watcher wait. */
   firstSteps(feed: ViewFeed, cursor: ViewCursor): ViewStep[]
 }
 
@@ -76,7 +79,10 @@ export class ViewWatchers {
     if (this.#polls.length > 0) this.#polls = this.#polls.filter((poll) => !this.#maybeRespond(poll))
   }
 
-  /** Ends old polls, and drops the feeds that no poll has named for as long. */
+  /**
+   * Answers the polls that have waited for `LONG_POLL_MS`, and drops the feeds that have been unused for that long. The
+   * size of the changes that the feeds keep is added to `retained`.
+   */
   sweep(nowMs: number, retained: { bytes: number }): void {
     const polls = this.#polls
     this.#polls = []
@@ -104,7 +110,8 @@ export class ViewWatchers {
     const updates = this.#updatesFor(poll, feeds)
     if (updates.length === 0) return false
     const reply = { type: 'views', updates } as const
-    // A new watcher may have seen a commit of a later owner, and must not be shown a state from before that.
+    // This host may have lost the shard without noticing. A new watcher may already have seen a commit of the new
+    // owner, and must not be shown an older state. So confirm ownership first.
     const hasNewWatcher = cursors.some(([, name], at) => name !== feeds[at]?.name)
     if (hasNewWatcher) this.#entity.shard.confirmOwnership(() => respond(reply))
     else respond(reply)
@@ -135,6 +142,7 @@ export class ViewWatchers {
     return [...updates.values()]
   }
 
+  /** Explains why a watcher has got no feed: its CPU quota is used up, or the entity has no room for another feed. */
   #refusal([caller, , , visitor]: ViewCursor): ViewStep {
     const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor, 'watch'))
     if (throttled !== null) return { position: 0, outcome: encode(throttled) }

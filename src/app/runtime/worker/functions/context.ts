@@ -4,7 +4,7 @@
  *
  * Misuse of `ctx` does not throw, because the function could catch the error and go on. Each method runs inside
  * `target.guard`, which records the error as a *fault* that stops the execution, and returns undefined. The method then
- * returns a stand-in, usually a promise that never settles. That is what each `??` after a guard is for.
+ * returns a stand-in, usually a promise that never settles. Each `??` after a guard supplies such a stand-in.
  */
 
 import { AsyncResource } from 'node:async_hooks'
@@ -73,7 +73,7 @@ const GRAPH_ONLY_PROPERTIES = Object.fromEntries(
 const TARGET = Symbol.for('holdfast.contextTarget')
 /**
  * All contexts share these getters. V8 allocates accessors in its old generation, so a getter that captured its
- * execution would keep all of that alive until the next full garbage collection.
+ * execution would keep the whole execution alive until the next full garbage collection.
  */
 const GETTERS = {
   nowMs: getterOf((target) => target.nowMs),
@@ -206,6 +206,7 @@ function refuseGraphMethod(name: string): never {
   throw invalid(`a workflow has no ctx.${name}; ${GRAPH_ADVICE}`)
 }
 
+/** The methods with which a function exchanges data with its callers, or waits for the effect of their signals. */
 function messageMethods(target: ContextTarget) {
   const setHandler =
     (method: 'onSignal' | 'onUpdate') =>
@@ -239,6 +240,7 @@ function messageMethods(target: ContextTarget) {
   }
 }
 
+/** The methods that decide which steps are cancelled together, or are protected from cancellation. */
 function scopeMethods(target: ContextTarget) {
   return {
     race: (...branches: (() => unknown)[]) =>
@@ -323,7 +325,8 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
 function addInlineStep(target: ContextTarget, body: StepBody): AskedStep {
   const { id, limits, isTransaction } = body
   const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
-  // The body runs later, but in the async context of this call. It may use the clock, so it is not watched for that.
+  // The body runs later, but in the async context of this call. Unlike the function, the body may use the clock, so
+  // that context is exempt from the checks for nondeterminism.
   const asyncContext = unwatched(() => new AsyncResource('holdfast'))
   return target.addStep(spec, [], { asyncContext, ...body })
 }

@@ -13,12 +13,13 @@ import type { StepTarget } from './step-target.js'
 
 const ANSWER_BYTES_MAX = 64 * 1024
 
-/** What the step of a handler resolves to. `update` is the id of the update, or undefined for a signal. */
+/** The outcome of a handler's waiting step. `update` is the id of the update, or undefined for a signal. */
 export interface Received {
   readonly value: unknown
   readonly update: string | undefined
 }
 
+/** What the handlers need from the function's `Execution`. */
 interface HandlersDeps extends StepTarget {
   readonly log: LeveledLogger
   isOpen(step: string): boolean
@@ -30,7 +31,7 @@ interface HandlersDeps extends StepTarget {
 interface Registration {
   readonly spec: Omit<NodeSpec, 'inputs'>
   readonly handler: Handler
-  /** The wait for the next signal. */
+  /** The name of the step that waits for the next signal. */
   step: string
 }
 

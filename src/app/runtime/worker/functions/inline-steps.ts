@@ -76,7 +76,10 @@ export class InlineSteps implements ExecutionHost {
     return this.#results.length > 0
   }
 
-  /** Signals the attempts that are cancelled, and gives up those that the run no longer waits for. */
+  /**
+   * Takes the attempts that the run wants. Signals the cancelled ones, and gives up any running attempt that is not
+   * listed.
+   */
   keepOnly(attempts: readonly InlineAttempt[]): void {
     if (!this.isRunning) return
     for (const attempt of attempts) if (attempt.isCancelled) this.#running.get(keyOf(attempt))?.cancel()
@@ -152,7 +155,7 @@ export class InlineSteps implements ExecutionHost {
       outcome.type === 'completed'
         ? { step, node: jobId.node, ...contentOf(outcome), bytes: outcome.bytes, isEarly: true as const }
         : null
-    // The names of steps may contain ids, and so are no labels for a metric.
+    // The names of steps may contain ids, so the metric is labeled with the function's task instead.
     this.ports.metrics?.onTaskAttempt(this.#job.task, outcome.type, durationMs)
     this.#running.delete(key)
     this.#results.push({ report, success, key })

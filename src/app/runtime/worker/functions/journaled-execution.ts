@@ -2,6 +2,9 @@
  * Connects the execution of a workflow function to its *journal*, the stored list of its turns. In a *turn*, the
  * function receives the outcome of one step, and runs until it has to wait. A journal can also have *withdrawals*:
  * entries that take earlier turns back, for a restart or a retry. A *fault* is an error that stops the execution.
+ *
+ * A turn is *live* if it is taken for the first time, and not replayed. A *job* is one stretch of the function's work
+ * on a worker, and it sends its live turns to the run in *reports*.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
@@ -28,8 +31,8 @@ const TURNS_BYTES_TARGET = 64 * 1024
 /** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
 const TURN_BYTES = 256
 /**
- * A journal may hold only so many bytes of results. A large value, which is stored apart, counts with its size divided
- * by this, because a replay reads only one at a time.
+ * A journal may hold only so many bytes of results. A large value is stored outside the journal, and a replay reads
+ * only one at a time. So only its size divided by this number counts toward that limit.
  */
 const LARGE_VALUE_DISCOUNT = 16
 /**
@@ -82,7 +85,8 @@ export class JournaledExecution {
       logFields,
       // Code between steps gets no more time from the watchdog than an entity's handler does.
       timeoutMs: 0,
-      // Whether Node.js reports a rejection depends on real time, which a replay does not repeat.
+      // An unhandled rejection is only logged, and is no fault. Whether Node.js reports one depends on real time, so a
+      // replay could behave differently.
       onUnhandledRejection: (error) => {
         if (!isCancellation(error)) logUnhandledRejection(ports.logger, description, error)
       },
@@ -134,7 +138,8 @@ export class JournaledExecution {
     const reports: TurnReport[] = []
     const taken: JournalTurn[] = []
     let bytes = 0
-    // Once a turn has taken a signal, or has opened or closed a wait, only the run knows which signal is next.
+    // Once a turn has taken a signal, or has opened or closed a wait, only the run knows which signal is next. No
+    // further signal is delivered then, until the run has replied.
     let hasChangedInbox = false
     for (const delivery of deliveries.slice(0, TURNS_PER_REPORT_MAX)) {
       if (execution.fault !== null || !execution.takesTurns || bytes > TURNS_BYTES_TARGET) break
@@ -181,7 +186,8 @@ export class JournaledExecution {
   }
 
   /**
-   * Replays the committed turns and the given ones, of which the last ends the function. Returns whether that agrees.
+   * Replays the committed turns, and then the given ones, of which the last ends the function. Returns whether the
+   * replay ends in the same way as the live execution.
    */
   async #verify(uncommitted: readonly JournalTurn[]): Promise<boolean> {
     const execution = this.#execution
@@ -259,6 +265,7 @@ export class JournaledExecution {
     )
   }
 
+  /** Lets the event loop run during a long replay. */
   readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
 }
 

@@ -1,6 +1,7 @@
 /**
  * In development and tests, notices a workflow function that reads the clock, sets a timer or draws random values
- * outside its steps (decision 0125). A replay cannot find that mistake if only the body of a step uses the value.
+ * outside its steps (decision 0125). A replay alone does not always find that mistake. If the value is only used inside
+ * a step's body, the function still asks for the same steps.
  *
  * The global functions are wrapped in proxies. A call is reported if it comes from the async context of a watched
  * function during a *turn*, which lasts from the delivery of a step's outcome until the function has to wait again.
@@ -100,7 +101,10 @@ export function unwatched<T>(action: () => T): T {
   return watchers.getStore() === undefined ? action() : watchers.run(undefined, action)
 }
 
-/** The wrappers stay, because updating the exports of `node:crypto` takes too long to do it for each turn. */
+/**
+ * Wraps the `SOURCES`, once per process. These wrappers are never removed, because updating the exports of
+ * `node:crypto` takes too long to do it for each turn.
+ */
 function wrapSources(): void {
   if (shared.areSourcesWrapped) return
   shared.areSourcesWrapped = true
@@ -114,7 +118,10 @@ function wrapSources(): void {
   syncBuiltinESMExports()
 }
 
-/** `Date` is replaced only during turns, because other code may compare it by identity. Returns what undoes that. */
+/**
+ * `Date` is replaced only during turns, because other code may compare it by identity. Returns a function that restores
+ * it.
+ */
 function wrapDate(): () => void {
   const original = Date
   const construct = (target: DateConstructor, args: unknown[], newTarget: AnyFunction): object => {
@@ -129,7 +136,10 @@ function wrapDate(): () => void {
   return () => install(original)
 }
 
-/** Timers are also replaced only during turns, because tests install and remove fake ones. Returns what undoes that. */
+/**
+ * Timers are also replaced only during turns, because tests install and remove fake ones. Returns a function that
+ * restores the timer.
+ */
 function wrapTimer([holder, name, call]: (typeof TIMERS)[number]): () => void {
   const original: AnyFunction = Reflect.get(holder, name)
   const apply = (target: AnyFunction, self: unknown, args: unknown[]): unknown => {

@@ -10,6 +10,9 @@ const BRANCH_ADVICE =
   'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
 const RACE_ADVICE = 'use ctx.race instead of Promise.race, give the wait a timeout, or await its promise again'
 
+/**
+ * A step of a workflow function whose outcome has not been delivered. Only an inline step (`ctx.step`) has a `body`.
+ */
 export interface OpenStep {
   readonly name: string
   readonly spec: NodeSpec
@@ -100,7 +103,8 @@ export class OpenSteps {
    * or a `then` callback may implement a timeout.
    */
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
-    // An older timer counts only if it is awaited directly. For other steps, a `then` callback counts too.
+    // A promise is *awaited* if the function waits for it directly, and *observed* if it has at least a `then`
+    // callback. An older timer counts only if it is awaited. For other steps, being observed is enough.
     const waiting = [...this.#byName.values()]
       .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
       .filter(({ name, spec, promise }) =>
@@ -121,8 +125,9 @@ export class OpenSteps {
   }
 
   /**
-   * Registers the only listener for an address. A second wait is refused instead of sharing the first. In a loop of
-   * races, a signal that came between two of them would otherwise go to the old wait, and never be seen.
+   * Registers the only listener for an address. A second wait is refused. It must not just share the first, as this
+   * case shows: a loop races a new wait against a timer each time. A signal that came between two races would go to the
+   * old wait, and never be seen.
    */
   #listen(step: OpenStep): void {
     const address = addressOfWait(step.spec)
