@@ -1,3 +1,5 @@
+/** The HTTP route from which a page can load Holdfast's browser client. */
+
 import type { Exchange } from './exchange.js'
 import { type ByteRange, type Digest, digestOf, sendStatic } from './static-content.js'
 

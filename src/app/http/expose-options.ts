@@ -1,3 +1,7 @@
+/**
+ * The types of the options of `expose()`, which makes parts of an entity type or workflow available to HTTP clients.
+ */
+
 import type { Priority } from '../model/limit/types.js'
 import type { IdReuse, Labels } from '../model/workflow/api/types.js'
 import type { AccessRule, HttpAccess, RunOperation } from './rules.js'

@@ -1,3 +1,5 @@
+/** Decides what a socket's watch does when its view throws: the server reads the view again later. */
+
 import { onAbort } from '../../../common/base/abort.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'

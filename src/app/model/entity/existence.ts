@@ -42,7 +42,7 @@ export function requiresEntity({ createdBy }: CreatedType, command?: string): bo
 }
 
 /**
- * Throws the rejection of a command, or without `command` that of a read, if it needs an entity that does not exist.
+ * Rejects a request that needs an entity which does not exist. The request is a read if `command` is not given.
  *
  * @throws RejectedError `NOT_FOUND`.
  */

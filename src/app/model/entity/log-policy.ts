@@ -1,3 +1,5 @@
+/** The rules in which the logs of entity types differ, such as whether old commits are deleted. */
+
 import type { Commit, StoredCommit } from './commit.js'
 import type { EntityKey, Snapshot } from './rows.js'
 

@@ -1,3 +1,5 @@
+/** Hides the values of an app's secrets in texts that are stored or shown, such as error messages. */
+
 import { processWide } from '../../../common/base/process-wide.js'
 
 /** Keeps a deployed app's secrets out of the errors that it stores. Like the environment, they belong to the process. */

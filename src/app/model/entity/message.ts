@@ -1,3 +1,5 @@
+/** Adds the messages that an entity sends to its commit, and builds and parses their ids. */
+
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Commit } from './commit.js'
 import { type EntityDefinition, isId } from './definition.js'

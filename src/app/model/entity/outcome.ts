@@ -1,3 +1,8 @@
+/**
+ * An *outcome* is the result of a call, in the form in which it is stored and sent. This file converts between outcomes
+ * and what handlers return or throw.
+ */
+
 import { brandClass } from '../../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from './error-tree.js'
@@ -31,8 +36,8 @@ export class RejectedError extends Error {
 brandClass(RejectedError, 'RejectedError')
 
 /**
- * The rejection of a request to an entity that does not exist. A watch outlasts it, whereas a rejection that the view
- * itself throws ends the watch, whatever its code.
+ * The rejection of a request to an entity that does not exist. It does not end a watch. A rejection that the view
+ * itself throws does end the watch, whatever its code.
  */
 export class MissingEntityError extends RejectedError {
   constructor(details: unknown) {

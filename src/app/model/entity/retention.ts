@@ -1,3 +1,8 @@
+/**
+ * Computes when an entity's commits expire. Each shard has a *retention index*, ordered by time, which tells the log
+ * cleaner when to visit which entity.
+ */
+
 import type { EntityDefinition } from './definition.js'
 import { type EntityKey, hash, keys, NO_VALUE, type RowWrite } from './rows.js'
 

@@ -1,3 +1,5 @@
+/** Validates an entity's arguments and other values with the user's schemas, from any Standard Schema library. */
+
 import { invalidArgument } from '../../../common/base/arguments.js'
 import {
   expectSchema,

@@ -341,8 +341,8 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
 }
 
 /**
- * Lets the compiler infer the option `createdBy` as `By`, and makes it require that of a type with the indexes `X`. If the
- * names of the indexes are not known, there may be none, so only the check at run time applies.
+ * Lets the compiler infer the option `createdBy` as `By`, and makes the option required if the type has indexes (`X`).
+ * If the names of the indexes are not known, there may be none, so only the check at run time applies.
  */
 export type CreatedByOption<By, X> = { readonly createdBy?: By } & ([keyof X] extends [never]
   ? unknown

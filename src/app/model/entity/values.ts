@@ -1,3 +1,5 @@
+/** Encodes, decodes and copies the values that an app stores or sends. The encoding is MessagePack. */
+
 import { decodeValue, encodeTrusted, encodeValue } from '../../../client/data/values.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { AppLimits } from './limits.js'

@@ -1,3 +1,5 @@
+/** Connects an app's tracing to OpenTelemetry, which is an optional dependency. */
+
 import type { SpanContext } from '@opentelemetry/api'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type Logger, silentLogger } from '../../../common/base/ports.js'

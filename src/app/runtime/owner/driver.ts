@@ -1,3 +1,8 @@
+/**
+ * The hooks through which a built-in type, such as a workflow, extends the owner of its shards. A *claim* is one period
+ * during which a host owns a shard. A *step* here is one state transition of an entity, and not a workflow's step.
+ */
+
 import type { Call, EntityMachine, Step } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import type { PendingMessage } from '../../model/entity/rows.js'

@@ -1,3 +1,5 @@
+/** Records what an object holds, so that a later change to it can be detected and undone. */
+
 import { isDate, isMap, isSet } from '../../../../client/data/encodable.js'
 import { isBytes } from '../../../../common/base/bytes.js'
 

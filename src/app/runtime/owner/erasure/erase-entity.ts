@@ -1,3 +1,5 @@
+/** The last stage of erasing an entity. It deletes the remaining rows, and leaves a trace that stops late retries. */
+
 import { keys, type RowWrite, suspensionRows } from '../../../model/entity/rows.js'
 import type { Activation } from '../activation.js'
 import { countErasedId } from './erased-ids.js'

@@ -1,3 +1,5 @@
+/** Lets an operator repair an entity without running it. "Offline" means that it serves no requests meanwhile. */
+
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { failure, failureOf, type HostReply, type Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'

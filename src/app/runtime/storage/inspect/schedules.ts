@@ -1,3 +1,5 @@
+/** Reads the status of an app's cron schedules from the store. */
+
 import type { Holdfast } from '../../../../client/types.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'

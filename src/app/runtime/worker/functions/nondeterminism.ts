@@ -120,7 +120,7 @@ function wrapSources(): void {
 
 /**
  * `Date` is replaced only during turns, because other code may compare it by identity. Returns a function that restores
- * it.
+ * `Date`.
  */
 function wrapDate(): () => void {
   const original = Date

@@ -103,8 +103,9 @@ export class OpenSteps {
    * or a `then` callback may implement a timeout.
    */
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
-    // A promise is *awaited* if the function waits for it directly, and *observed* if it has at least a `then`
-    // callback. An older timer counts only if it is awaited. For other steps, being observed is enough.
+    // A promise is *awaited* if the function waits for it directly, and *observed* if any code would run with its
+    // result, even just a `then` callback. An older timer counts only if it is awaited. For other steps, being observed
+    // is enough.
     const waiting = [...this.#byName.values()]
       .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
       .filter(({ name, spec, promise }) =>
