@@ -27,7 +27,7 @@ export class EntityState {
    * acknowledged nothing leaves the entity loadable by the previous version.
    */
   #unmigrated: UnmigratedState | null
-  /** How many of the type's backfills the state had had when it was loaded. See `Snapshot.backfilled`. */
+  /** How many *backfills* (new fields that `holdfast dev` fills in) the stored state already had at the load. */
   readonly loadedBackfills: number
 
   constructor(value: unknown, unmigrated: UnmigratedState | null = null, loadedBackfills = 0) {

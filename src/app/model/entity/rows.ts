@@ -195,7 +195,7 @@ export interface Snapshot {
   readonly latestIncarnation?: Incarnation
   /** The timestamp of the last activity that postpones expiry. Only types with `expireAfter` store it. */
   readonly activeAt?: number
-  /** How many of the type's backfills `state` has had, if any. */
+  /** How many of the type's *backfills* (new fields that `holdfast dev` fills in) `state` has had, if any. */
   readonly backfilled?: number
   /** The last commit that has restored the entity, if any. It lets the owner recognize a repeated restore. */
   readonly lastRestore?: { readonly revision: number; readonly source: RestoreSource }

@@ -17,7 +17,7 @@ const OUTBOX_BYTES_MAX = 32 * MESSAGE_BYTES_MAX
 export class OutboxRoom {
   /**
    * Set if a message was held back only because this commit is full. The run must then cause another commit itself,
-   * because the outbox may be empty, so that no reply will.
+   * because the outbox may be empty, and then no reply will come to cause one.
    */
   needsCommit = false
   readonly sender: Sender

@@ -43,8 +43,8 @@ import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 const STEP_NAMES_LENGTH_MAX = 100
 
 /**
- * Sends as much as fits. Returns true if a message has to wait only because this commit is full, so another must
- * follow.
+ * Sends as much as fits. Returns true if a message has to wait only because this commit is full. Another commit must
+ * then follow.
  */
 export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
   if (nextSender(run) === undefined) return false

@@ -34,7 +34,7 @@ export interface StoredOutcome extends JournalOutcome {
   readonly entry?: number
 }
 
-/** The short form of the commonest step: an inline step whose first attempt has succeeded. */
+/** The short form of the commonest step: an inline step (`ctx.step`) whose first attempt has succeeded. */
 export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAfter: string | null]
 
 export interface StoredTurn extends JournalTurn {

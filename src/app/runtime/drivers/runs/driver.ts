@@ -269,9 +269,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 
   /**
-   * Returns true if the calls must wait for a read, after which `resume` is called. One such read is for large values
-   * in their arguments. The other is needed after a restore from a backup, which *freezes* a copy of the shard's counts
-   * of erased runs. It finds out whether a run with this id has been erased since then.
+   * Returns true if the calls must wait, and then calls `resume` later. They wait while a large input is loaded, or
+   * while values are moved out of the run to make room.
    */
   maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
     return this.#values.maybeHold(activation, calls, resume)

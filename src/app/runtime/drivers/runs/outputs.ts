@@ -212,7 +212,7 @@ function withinRun({ machine }: Activation, request: OutputRequest): OutputReque
 
 function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefined): Holder {
   if (isStrayInlineReport(run, report)) return 'other'
-  // An inline step runs where its function does.
+  // An inline step (`ctx.step`) has no queued task, because it runs where its function does.
   if (queued === undefined) return 'reporter'
   if (queued.workers.length === 0) return 'unknown'
   return queued.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'

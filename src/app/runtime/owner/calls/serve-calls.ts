@@ -54,6 +54,8 @@ function advance(batch: CallBatch): void {
   const { driver } = shard
   const deferral = calls[0] && driver?.deferralOf?.(machine, calls[0])
   if (deferral) return shard.confirmOwnership(() => respond(deferral))
+  // A restore from a backup *freezes* a copy of the shard's counts of erased ids. The call may then have to wait for a
+  // read, which tells whether this id has been erased since.
   if (maybeReadErasedSinceFreeze(activation, respond, () => resume(batch))) return
   if (driver?.maybeHold?.(activation, batch, () => resume(batch))) return
 

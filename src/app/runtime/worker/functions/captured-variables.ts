@@ -1,6 +1,7 @@
 /**
- * In development and tests, notices a variable that changes while an inline step which uses it is open (decision 0125).
- * A step is *open* from the call of `ctx.step(name, body)` until the workflow function receives its outcome.
+ * In development and tests, notices a variable that changes while an inline step (`ctx.step`) which uses it is open
+ * (decision 0125). A step is *open* from the call of `ctx.step(name, body)` until the workflow function receives its
+ * outcome.
  *
  * Such a change is a mistake, whoever makes it. If the body does, a replay lacks the change, because a replay does not
  * call bodies. If the function does, the body may see either value, because it starts later and can be retried.

@@ -43,7 +43,7 @@ const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
 /**
  * An outcome that the function can receive now. Undefined stands for the start of the function. An *early* outcome is
- * the result of an inline step, which the run has not recorded yet.
+ * the result of an inline step (`ctx.step`), which the run has not recorded yet.
  */
 type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
 
