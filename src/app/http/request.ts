@@ -29,7 +29,10 @@ export function rejectUnknownHost(
   throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is not allowed; use ${allowed}`)
 }
 
-/** Rejects all requests made by other websites, for pages that have no CORS. */
+/**
+ * Rejects every request that a page of another website has made. It is for servers that only their own pages may call,
+ * such as the console.
+ */
 export function rejectCrossOrigin(request: IncomingMessage): void {
   rejectUnknownHost(request, [])
   const { host, origin } = request.headers
@@ -107,7 +110,11 @@ export function expectArguments(what: string, args: unknown): unknown[] {
   throw invalidArgument(what, args, `a JSON array of up to ${ARGUMENTS_MAX} arguments, such as [50]`)
 }
 
-/** Hashes the Idempotency-Key with the caller, so that any string gives a valid key or run id of the caller's own. */
+/**
+ * Returns a hash of the Idempotency-Key header and the caller, for use as an idempotency key or a run id. The hash is
+ * valid as either, whatever characters the header has. It includes the caller, so two users who send the same header
+ * get different keys.
+ */
 export function idempotencyKeyOf({ headers }: Request, caller: string | null): string | undefined {
   const key = headers.get('idempotency-key')
   return key ? scopedKey(key, caller) : undefined

@@ -54,8 +54,9 @@ export class GatewayConnections {
         if (!socket.destroyed) serve()
       }
       if (proxyKey === undefined) return serveClient(socket.remoteAddress)
-      // Until its first bytes arrive, we cannot tell a runner's connection from a client's, so it counts as `silent`.
-      // With a single count, a client at its limit on a runner's machine would lock out that runner.
+      // Until its first bytes arrive, we cannot tell a runner's connection from a client's. So it is counted
+      // separately, as `silent`. Suppose that there were only one count, and a client on the runner's machine had
+      // reached its limit. The runner has the same address, so all the connections that it forwards would be refused.
       const uncount = this.#count(socket, socket.remoteAddress, 'silent')
       this.#readPreamble(socket, (preamble) => {
         uncount()
@@ -68,7 +69,11 @@ export class GatewayConnections {
     })
   }
 
-  /** Makes `remoteAddress` name the client and not its runner. TLS wraps the socket, so this has to come after it. */
+  /**
+   * Makes `remoteAddress` name the client and not its runner. TLS replaces the socket with a new one, so the address
+   * has to be set on the socket that the HTTP server finally gets. Call this before TLS is added to the server: the
+   * interceptor that is added first runs last.
+   */
   restoreAddresses(server: Server): void {
     interceptConnections(server, (socket, serve) => {
       const client = this.#clients.get(addressOf(socket))
@@ -77,7 +82,9 @@ export class GatewayConnections {
     })
   }
 
-  /** Names the client of a connection that has been admitted, even before its address is restored. */
+  /**
+   * Returns the network of the client behind an admitted connection. It works even before `remoteAddress` is restored.
+   */
   networkBehind(socket: Socket): string {
     return networkOf(this.#clients.get(addressOf(socket)) ?? socket.remoteAddress ?? '')
   }

@@ -13,21 +13,34 @@ export interface UnmigratedState {
 
 /**
  * The state of one entity in all its forms: as objects, encoded, as a frozen copy for views, and as index entries. Each
- * form is computed when it is first needed, and this class keeps them in step.
+ * form is computed when it is first needed, and this class keeps them consistent.
+ *
+ * A *step* of an entity is one run of a handler, such as a command. The reducers of its events change the objects in
+ * place. If the step succeeds, `keepChanges` makes those changes final. If it fails, they have to be undone.
  */
 export class EntityState {
-  /** Null while the state is packed. Then `#encoded` is set. */
+  /** The state as objects. It is null while the state is *packed*, that is, kept only in `#encoded` to save memory. */
   #decoded: unknown
-  /** If set, the state as of the last step. Reducers leave it alone, so that `maybeRollBack` can undo them. */
+  /**
+   * If set, the state as it was before the current step. Reducers do not change it, so `maybeRollBack` can return to
+   * it.
+   */
   #encoded: Uint8Array | null = null
   #frozen: FrozenState | null = null
   #indexEntries: EntryCache | null = null
   /**
-   * Set from a migration until a handler succeeds. Snapshots store this state meanwhile, so a version that has
-   * acknowledged nothing leaves the entity loadable by the previous version.
+   * The state as it was stored, if the load had to migrate it. Until a handler succeeds, snapshots store this old state
+   * instead of the migrated one.
+   *
+   * That allows a bad deploy to be rolled back. If version 2 of the entity type migrates the state and then fails every
+   * command, version 1 can still load the entity.
    */
   #unmigrated: UnmigratedState | null
-  /** How many *backfills* (new fields that `holdfast dev` fills in) the stored state already had at the load. */
+  /**
+   * A *backfill* fills in a new field of stored states, and `holdfast dev` keeps a list of them. A snapshot records how
+   * many its state has had, so that a load applies only the later ones. This is that number for the state as it was
+   * loaded.
+   */
   readonly loadedBackfills: number
 
   constructor(value: unknown, unmigrated: UnmigratedState | null = null, loadedBackfills = 0) {
@@ -77,7 +90,10 @@ export class EntityState {
     this.#encoded ??= encodeStrictly(this.#decoded).slice()
   }
 
-  /** Undoes the changes since the last step, if the state from before them is at hand in encoded form. */
+  /**
+   * Undoes the changes of the current step. Returns false if it cannot, because there is no encoded copy from before
+   * them.
+   */
   maybeRollBack(): boolean {
     if (this.#encoded === null) return false
     this.#dropDecoded()
@@ -109,10 +125,12 @@ export class EntityState {
     this.#unmigrated = null
   }
 
-  /** Returns a snapshot of this state as it is to be stored: with the earlier state until `keepMigration`. */
+  /** Returns the snapshot that is to be stored. Until `keepMigration`, it has the state from before the migration. */
   withStoredVersion(snapshot: Snapshot): Snapshot {
     if (this.#unmigrated === null) return snapshot
     const { schemaVersion, encoded } = this.#unmigrated
+    // The old state must be stored with its old number of backfills. This is false, and spreads to nothing, if the
+    // snapshot has no such field.
     const backfilled = snapshot.backfilled !== undefined && { backfilled: this.loadedBackfills }
     return { ...snapshot, schemaVersion, state: decode(encoded), ...backfilled }
   }

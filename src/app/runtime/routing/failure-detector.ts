@@ -38,7 +38,7 @@ export class FailureDetector {
   }
 
   onOwnHeartbeat(ms: number): void {
-    // A gap counts if it came within one heartbeat of expiring this host.
+    // Two heartbeats that are over 2 s apart count as a gap. One second more, and this host could have expired.
     if (ms - this.#heartbeatMs > HOST_EXPIRY_MS - HEARTBEAT_MS) this.#steadySinceMs = ms
     this.#heartbeatMs = ms
   }

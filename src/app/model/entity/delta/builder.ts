@@ -21,8 +21,8 @@ const SPLICE_LENGTH_MIN = 32
 /** How a reducer has used one container of the state. */
 export interface Usage {
   /**
-   * Has every key under which the reducer may have changed something, however deep. The values are ignored here. Null
-   * if there is no such key.
+   * The keys of this map are the container's keys under which the reducer may have changed something, however deep. The
+   * builder does not use the map's values. Null if there is no such key.
    */
   readonly usedKeys: ReadonlyMap<unknown, unknown> | null
   /** Null if the reducer has not written to the container itself. */
@@ -71,12 +71,15 @@ export class DeltaBuilder {
       const items = originalItems(before, undoLog, { start: 0, end: undoLog?.length ?? before.length })
       return this.#rearrangeDelta(items, after, { start: 0, length: after.length }, [])
     }
+    // `#diffByKeys` reads the old keys and values from `before` itself, so the reducer must not have written to it.
+    // Arrays have no such restriction, because `originalItems` recovers their old items from the undo log.
     const isComparable = undoLog === null && Object.getPrototypeOf(before) === Object.getPrototypeOf(after)
     return isComparable ? this.#diffByKeys(before, after) : replacementBy(after)
   }
 
   #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
-    // The old entries of a cleared map or set are unknown, so it is stored whole.
+    // The old entries of a cleared map or set are unknown, so it is stored whole. It is not an array, and so needs no
+    // `replacementBy`.
     if (undoLog?.wasCleared) return container
     if (undoLog?.itemsBeforeMove)
       return this.#arrayAfterMoves(undoLog.itemsBeforeMove, container as unknown[], usedKeys)
@@ -107,6 +110,7 @@ export class DeltaBuilder {
     const edits: Edits = []
     for (const key of usedKeys?.keys() ?? []) {
       const at = Number(key)
+      // Skip an index that the code below deals with: either in the rearranged span, or as a single write.
       const isCovered = mayHaveMoved ? at >= start && at < end : undoLog?.originals.has(at)
       if (!isCovered) this.#addInnerEdit(edits, at, array[at])
     }
@@ -141,9 +145,14 @@ export class DeltaBuilder {
   }
 
   /**
-   * Returns the delta that overwrites an array's items from `start` on with `after`, copying from `before` where it
-   * can. `before` has old items from `start` on, `length` is the array's new length, and `edits` are those outside the
-   * span.
+   * Returns the delta that overwrites a span of an array with the items `after`. Where it can, the delta copies old
+   * items instead of storing them again.
+   *
+   * Both `before` and `after` are slices that begin at the index `start`, so `before[0]` is the old `array[start]`.
+   * `length` is the new length of the whole array. `edits` has the changes outside the span.
+   *
+   * For example, if `[a, b, c, d]` becomes `[a, c, d]`, then `start` is 1, `before` is `[b, c, d]`, `after` is `[c,
+   * d]`, and `length` is 3.
    */
   #rearrangeDelta(
     before: unknown[],
@@ -152,8 +161,8 @@ export class DeltaBuilder {
     edits: Edits,
   ) {
     const pieces = piecesOf(before, after, start)
-    // `pieces` mixes arrays of new items with pairs of numbers. Each pair is the old index and the count of copied
-    // items.
+    // `pieces` mixes arrays of new items with pairs of numbers. A pair is an index in the whole old array, and the
+    // number of items to copy from there. `copies` keeps only the numbers: `[from, count, from, count, …]`.
     const copies = pieces.filter((piece) => typeof piece === 'number')
     // Nothing of the old array is left.
     if (copies.length === 0 && after.length === length) return replacementBy(after)
@@ -169,7 +178,8 @@ export class DeltaBuilder {
 
   /**
    * Compares an object, map or set with another that has replaced it. The new one is stored whole if half of the old
-   * keys are gone, or if the keys have another order, which edits cannot express because they only append keys.
+   * keys are gone. It is also stored whole if the keys have another order, because edits can only append keys. `after`
+   * is never an array here, so it is its own delta, without `replacementBy`.
    */
   #diffByKeys(before: object, after: object): unknown {
     const oldKeys = keysOf(before)
@@ -187,7 +197,10 @@ export class DeltaBuilder {
     return editDelta(edits)
   }
 
-  /** Compares a date or bytes with their successor. */
+  /**
+   * Compares a date or bytes with their successor. A new date or new bytes are not an array, and so are their own
+   * delta.
+   */
   #leafDelta(before: Date | Uint8Array, after: object): unknown {
     if (before === after) return UNCHANGED
     if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after

@@ -37,6 +37,7 @@ export function indexSpecsOf(declarations: Declarations, initialState: InitialSt
     expectOptions(declaration, { on: 'an array of strings', include: 'an array of strings or undefined' })
     const on = fieldList(`indexes.${name}.on`, declaration.on)
     const spec = { name, on, include: declaration.include?.toSorted() ?? [] }
+    // `fieldList` rejects duplicates. This second call finds those in `include`, and a field that is in both lists.
     const fields = fieldList(`the list of all fields of the index ${name}`, [...on, ...spec.include])
     if (signatureOf(spec).length > SIGNATURE_LENGTH_MAX)
       throw invalidArgument(`indexes.${name}`, fields, 'fewer fields; include the object that contains them')

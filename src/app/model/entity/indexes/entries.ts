@@ -12,7 +12,10 @@ import { decode, encode } from '../values.js'
 import type { IndexSpec } from './definition.js'
 import { isCollection, valueAt, valuesAt } from './paths.js'
 
-/** These two limit all indexes of an entity together, so that a step that replaces every entry fits into one batch. */
+/**
+ * These two limit all indexes of an entity together. Even if one command replaces every entry, the writes then fit into
+ * one batch.
+ */
 const ENTRIES_MAX = 400
 const ENTRIES_BYTES_MAX = 256 * 1024
 const KEY_BYTES_MAX = 1024
@@ -78,12 +81,15 @@ export class EntryCache {
     this.#unfit = specs.filter((_, at) => results[at] instanceof HoldfastError)
   }
 
-  /** Throws unless the state fits all the indexes together. */
+  /** The strict check: throws unless the state fits all the indexes together, whatever `tolerateUnfit` has noted. */
   expectAllFit(specs: readonly IndexSpec[]): void {
     for (const result of this.entriesOf(specs)) if (result instanceof HoldfastError) throw result
   }
 
-  /** Throws if the state has stopped fitting one of the indexes. */
+  /**
+   * The lenient check: throws only if the state has stopped fitting an index. It ignores those that `tolerateUnfit` has
+   * noted.
+   */
   expectFit(specs: readonly IndexSpec[]): void {
     for (const [at, result] of this.entriesOf(specs).entries())
       if (result instanceof HoldfastError && !this.#unfit.includes(specs[at]!)) throw result

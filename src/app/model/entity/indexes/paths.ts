@@ -16,8 +16,9 @@ export function isCollection(value: unknown): value is Collection {
 }
 
 /**
- * Yields the values of the fields: once, or once for each item of the collection that some of them lead to. For the
- * fields `['status', 'bids.user']`, it might yield `['open', 'ann']` and `['open', 'bob']`.
+ * Yields the values of the fields. If no field leads to an array, set or map, it yields once. Otherwise it yields once
+ * for each item of that collection. For the fields `['status', 'bids.user']`, it might yield `['open', 'ann']` and
+ * `['open', 'bob']`.
  */
 export function* valuesAt(state: unknown, fields: readonly string[]): Generator<unknown[]> {
   const stops = fields.map((field) => follow(state, field.split('.')))

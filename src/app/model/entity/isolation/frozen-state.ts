@@ -40,9 +40,12 @@ export class FrozenState {
 
   /** Runs a view on the copy. Its value is frozen too, and shares its unchanged parts with `previous`. */
   evaluate(view: (state: unknown) => unknown, previous?: unknown): unknown {
+    // `freeze` returns a frozen copy, and leaves the source writable.
     if (!this.hasCopy) this.#setValue(freeze(this.#source))
     else if (this.#deltas.length > 0) this.#applyDeltas()
     try {
+      // freeze(view => Bytes cannot be frozen. `lend` copies any that the state has, so that the view cannot change
+      // ours.
       return protectBuiltIns(() => freeze(view(lend(this.#value)), previous, 'its value'))
     } catch (error) {
       if (!isWriteError(error)) throw error
@@ -56,6 +59,7 @@ export class FrozenState {
       const delta = decode(bytes)
       value = applyDelta(thaw(value, delta), delta, { operations: 0 })
     }
+    // With the old copy as its second argument, `freeze` reuses the unchanged parts instead of copying them again.
     this.#setValue(freeze(value, this.#value))
   }
 

@@ -1,7 +1,16 @@
 /**
- * Converts the stored rows of a *live state* (an entity's real-time state) that a lower version of the entity type has
- * written (decision 0129). There are two. The *checkpoint* is the live state itself. The *origin* records the call of
- * `live.initialState` that created it: the entity's ordinary, *durable* state at that time, and the result.
+ * Migrates a live state that a lower version of its entity type has stored (decision 0129).
+ *
+ * A *live state* is a second state of an entity, for data that changes many times per second, such as the positions in
+ * a game. It is kept in memory, and saved only now and then. The entity's ordinary state is called *durable*, because
+ * each of its changes is committed.
+ *
+ * A live state is stored in two rows, and each has its function here:
+ *
+ * - The *checkpoint* is a recent value of the live state.
+ * - The *origin* records the call of `live.initialState` that created the live state. It has the durable state that was
+ *   passed to the call, and the value that the call returned. A later release repeats the call, and compares the two
+ *   results to find the fields that it has added.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -44,8 +53,11 @@ export function migrateCheckpoint(
 }
 
 /**
- * Returns a copy of an origin whose durable state `live.initialState` can read. Returns undefined if a migration refuses
- * that state, which the entity may have left long ago.
+ * Returns a copy of an origin with its durable state migrated, so that the current `live.initialState` can read it.
+ *
+ * Returns undefined if a migration throws. The origin's durable state may be very old, and a migration need not handle
+ * a value that no entity has any more. So this must not fail the entity. The caller then skips the search for new
+ * fields, and makes a new origin from the current durable state.
  */
 export function migrateOrigin(
   definition: EntityDefinition,
@@ -55,6 +67,7 @@ export function migrateOrigin(
   let durableState = cloneValue(origin.durableState)
   try {
     for (let version = fromVersion; version < definition.schemaVersion; version++) {
+      // The migrations of the durable state are keyed by strings, unlike those of the live state.
       const migrate = definition.migrations.get(String(version))
       if (migrate !== undefined) durableState = cloneValue(migrate(durableState))
     }
@@ -65,8 +78,12 @@ export function migrateOrigin(
 }
 
 /**
- * `versions` are those for which a live migration is known to have existed. A missing migration normally means that
- * nothing has changed, so this adds one that fails for each of them that the code no longer has.
+ * Guards against a live migration that was deleted from the code too early. `versions` lists the versions that are
+ * known to have had a live migration.
+ *
+ * A missing migration normally means that the live state has not changed in that version. So after `live.migrations[2]`
+ * is deleted, a checkpoint of version 2 would be used as it is. To prevent that, the returned definition has a
+ * migration that throws in place of each deleted one.
  */
 export function requireLiveMigrations(definition: EntityDefinition, versions: readonly number[]): EntityDefinition {
   const { live } = definition

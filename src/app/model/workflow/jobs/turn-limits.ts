@@ -1,6 +1,7 @@
 /**
- * The limits on what one turn of a workflow function may add to the state of its run: steps, children, bytes and
- * published values. Each check returns a message that describes the excess, or undefined if there is none.
+ * The limits on what one turn of a workflow function may add to the state of its run: open steps, the concurrency of
+ * maps, bytes and published values. Each check returns a message that describes the excess, or undefined if there is
+ * none.
  *
  * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. `leaving` is
  * that step, if it leaves the state with this turn and so makes room.
@@ -47,6 +48,10 @@ function excessOfSteps(
   return `the function would have ${openAfterTurn} open steps and compensations; expected at most ${NODES_MAX}: use ctx.map, or start the steps in batches`
 }
 
+/**
+ * A *map* (`ctx.map`) starts a child run for each item of a list, and its `concurrency` says how many may run at once.
+ * So the sum over all maps bounds the number of their open children.
+ */
 function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: NodeState): string | undefined {
   const staying = indexOf(run).total('mapConcurrency') - (leaving?.spec.concurrency ?? 0)
   const concurrency = steps.reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), staying)
@@ -56,6 +61,7 @@ function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: Nod
 
 function excessOfBytes(run: FunctionRun, { steps = [], ending }: TurnEvent, leaving?: NodeState): string | undefined {
   const bytes = steps.reduce((sum, step) => sum + step.bytes, ending?.bytes ?? 0)
+  // A step that leaves frees both its value (`bytes`) and its spec, which has its arguments (`asked.bytes`).
   const available = availableBytesOf(run) + (leaving?.bytes ?? 0) + (leaving?.asked?.bytes ?? 0)
   if (bytes <= available) return undefined
   const advice = 'keep large data in the store and pass its key, or start fewer steps at once'

@@ -27,7 +27,7 @@ import { isActionNode, setStatus, touch } from '../state/status.js'
 import { functionSteps, removeStep } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 
-/** What a node takes in the run's state, apart from its name. */
+/** An estimate of the bytes that a placeholder adds to the run's state, not counting its name. */
 const PLACEHOLDER_BYTES = 200
 
 /** Stands in for a step that has left the state. It is a timer, so that nothing can ever start it. */
@@ -57,8 +57,10 @@ export interface RestartedEvent {
   readonly firstNumber: number
   readonly redeliveries: readonly Redelivery[]
   /**
-   * The kept waits that the first withdrawn turn has ended, such as a condition that held. They are opened again,
-   * because with other code or at another time the turn may leave them open.
+   * The numbers of the waits to open again. A *wait* is a step that does no work, such as a sleep or a `ctx.condition`.
+   *
+   * Suppose that turn 2 began to wait for a condition, and turn 5 found it true and closed the wait. A restart before
+   * turn 5 keeps that step, but must open it again. With other code, or at another time, the condition may be false.
    */
   readonly reopened: readonly number[]
 }
@@ -66,12 +68,15 @@ export interface RestartedEvent {
 export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reopened }: RestartedEvent): void {
   const state = run.function
   for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
-    // A forced restart abandons running attempts, which may have an effect.
+    // A forced restart does not wait for a running attempt. The attempt may still have an effect, so mark it as
+    // uncertain.
     if (isActionNode(node) && node.status === 'running') node.isUncertain = true
     removeStep(run, node)
   }
   for (const redelivery of redeliveries) queueRedelivery(run, redelivery, at)
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
+  // A step is 'abandoned' if the function stopped taking turns before it had received the step's outcome. Now that the
+  // function runs again, it needs that outcome after all.
   for (const node of functionSteps(run)) if (node.delivery === 'abandoned') reopenStep(node, at)
   for (const number of reopened) reopenStep(nodeAt(run, number), at)
   // The command appends one entry to the journal, which records the withdrawal.
@@ -86,6 +91,8 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   state.published = state.published.filter(({ round }) => round < state.round)
   const functionNode = functionNodeOf(run)
   setStatus(functionNode, 'pending', at, NO_VALUE)
+  // The function starts with no failed attempts and no `losses` (attempts that were lost with their host). `execution`
+  // counts its restarts, and goes into the idempotency keys. So the steps that it asks for again get new keys.
   Object.assign(functionNode, { failures: 0, losses: 0, execution: functionNode.execution + 1 })
   reopen(run, at)
   delete state.returnedAt
@@ -93,8 +100,8 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
 }
 
 /**
- * Queues an outcome to be delivered again. It stays in the journal, because the state could not hold all of them. A
- * step that has left the state gets a placeholder.
+ * Queues an outcome to be delivered again. The value is not copied from the journal into the state, because a restart
+ * can withdraw more outcomes than the state has room for. A step that has left the state gets a placeholder.
  */
 function queueRedelivery(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
   let node = run.nodes[number]
@@ -106,8 +113,10 @@ function queueRedelivery(run: RunState, { name, number, status, entry }: Redeliv
   }
   touch(node)
   node.delivery = 'ready'
-  // Read the outcome from the journal, except for a failed step that is still in the state. An operator may retry such
-  // a step, which then gets another outcome.
+  // `outcomeEntry` makes the function read the outcome from the journal. That is right for a completed step, for a
+  // wait, and for a placeholder, which is a timer and so no *action* (a step that does work). It is not set for an
+  // action that is still in the state and has not completed. An operator may retry that step, which then gets another
+  // outcome.
   if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
 }
 
@@ -116,16 +125,19 @@ function reopenStep(node: NodeState, at: number): void {
   const { spec, startedAt = at } = node
   touch(node)
   delete node.delivery
+  // An action (a step that does work) keeps its status, because it must not run a second time. So does a step whose
+  // outcome is in the journal. For these, clearing `delivery` is enough. Any other step is a wait, and waits again.
   if (isAction(spec) || node.outcomeEntry !== undefined) return
   setStatus(node, 'pending', at)
   if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
 }
 
 /**
- * The senders of these updates were told that the function had ended without reading them, so it must not read them
- * now.
+ * Drops the updates that are still in the inbox. An *update* is a signal whose sender waits for an answer. These
+ * senders were told that the function had ended without reading their updates, so it must not read them now.
  */
 function dropUnreadUpdates(state: FunctionState): void {
+  // The field `update` is the id of an update. A plain signal has none.
   const unread = new Set(state.signals.map(({ update }) => update))
   state.signals = state.signals.filter(({ isUpdate }) => !isUpdate)
   state.openUpdates = state.openUpdates.filter(([id]) => !unread.has(id))

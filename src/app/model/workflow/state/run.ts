@@ -1,19 +1,24 @@
 /**
- * The state of a workflow run. The semantics follow Flipkart's Flux.
+ * The stored state of a workflow run, and small functions that read it.
  *
- * - A *node* is a step of the run. A *job* is one attempt of a task. A *stuck* task has failed permanently and awaits
- *   repair.
- * - A *restart* of a graph sets a restart input, and restarts its task and everything downstream, like a reset in
- *   Temporal.
- * - A workflow function takes *turns*. In each it receives the outcome of one step, and runs until it has to wait again.
- *   Its *journal* lists the turns of one *round*, which lasts until the function returns or continues as new.
+ * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
+ * it runs. Both have these parts:
+ *
+ * - A *node* is the state of one step. An *action* is a step that does work: a task, an inline step, a command or child
+ *   runs. Any other step is a *wait*, such as a sleep.
+ * - A *job* is one attempt of a task on a worker. A workflow function runs as a task too, so it also has jobs.
+ * - A *stuck* step has failed permanently, and waits for an operator's repair.
+ * - A *compensation* is a step that undoes another step if the run fails or is cancelled.
+ *
+ * In a graph, an input that is the value of another step is an *edge*. A *restart* runs a task again, with all the
+ * steps that depend on it, like a reset in Temporal.
+ *
+ * A function takes *turns*. In each it receives the outcome of one step, and runs until it has to wait again. Its
+ * *journal* lists the turns of one *round*, which lasts until the function returns or continues as new. A restart takes
+ * the function back to before one of its turns.
  *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
- *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. A *compensation* is a step that undoes another step if the run fails or is cancelled. In a graph, a step's
- * input that is the value of another step is an *edge*.
  */
 
 import { assert } from '../../../../common/base/assert.js'
@@ -35,7 +40,8 @@ import { hasValue, isActionNode, isSettled, runsOnWorker } from './status.js'
 export const VALUES_BYTES_MAX = 512 * 1024
 /**
  * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
- * starts with one suspect at a time, to tell the cause from the jobs that only ran beside it.
+ * that gets several suspects at first runs only one of them. If it crashes again, the crash can be blamed on that job,
+ * and not on the others, which only happened to be on the same host.
  */
 export const LOSSES_UNTIL_SUSPECT = 2
 
@@ -65,8 +71,9 @@ export type Ending = SizedValue &
   ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
 
 /**
- * Identifies one call of a function's job on a worker. `serial` tells the calls on that host apart, and `sequence` is
- * the number of the last report that the run has recorded.
+ * Identifies a job of a workflow function on the worker that has accepted it. `serial` tells the jobs on that host
+ * apart. The job sends its turns to the run in numbered *reports*, and `sequence` is the number of the last one that
+ * the run has recorded.
  */
 export interface FunctionJobId {
   readonly host: string
@@ -74,12 +81,21 @@ export interface FunctionJobId {
   readonly sequence: number
 }
 
-/** The hashes of a signal's idempotency key and of its data. */
+/**
+ * Recognizes a signal or an update that is sent twice. `key` is the hash of its idempotency key, and also serves as the
+ * id of an update. `data` is the hash of its data.
+ */
 export type SignalKey = readonly [key: string, data: number]
 
-/** What a signal or an update is for. A wait or handler takes those with the same address. */
+/**
+ * What a signal or an update is for. (An *update* is a signal whose sender waits for an answer.) A wait or handler
+ * takes those with the same address.
+ */
 export interface Address {
   readonly name: string
+  /**
+   * An id that the function has given to one wait, such as one request for approval. Only that wait takes the signal.
+   */
   readonly question?: string | undefined
   readonly isUpdate?: boolean | undefined
 }
@@ -87,7 +103,9 @@ export interface Address {
 /** A signal or an update in the inbox. */
 export interface QueuedSignal extends SizedValue, Address {
   readonly at: number
-  /** The signal has no data. Its `value` may still be null. */
+  /**
+   * The signal was sent without data. `value` does not show that reliably, because it can then be null or undefined.
+   */
   readonly isEmpty?: true
   /** The id of an update. */
   readonly update?: string
@@ -133,13 +151,14 @@ export interface FunctionState {
   /** The inbox, oldest first. */
   signals: QueuedSignal[]
   signalKeys?: SignalKey[]
-  /** The updates that have no answer yet, and the last ones that have. */
+  /** The ids and data hashes of the updates that have no answer yet, and of the last few that have one. */
   openUpdates: SignalKey[]
   answeredUpdates: SignalKey[]
   published: Publication[]
   lastPublishedVersion: number
-  /** The last warnings, and those that have yet to get their event and their line in the log. */
+  /** The run's most recent warnings, such as that a step has failed and the function never received the failure. */
   warnings: string[]
+  /** The warnings that a reducer has just raised. Each becomes a 'warned' event, which moves it to `warnings`. */
   newWarnings: string[]
   /** The first step that may have had an effect, and has left the state without being undone. */
   firstEffect?: string
@@ -150,17 +169,23 @@ export interface FunctionRun extends RunState {
 }
 
 export interface RunState {
+  /** The version of the workflow whose code the run uses. It can change when a function continues as new. */
   version: number
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
   /**
-   * The hash from which the run's idempotency keys derive (causes.ts). It must not be shown, because `ctx.uuid` derives
-   * from it too.
+   * A secret hash of what has caused the run, such as its id and its input (causes.ts). It is the seed of the run's
+   * idempotency keys. It must not be shown, because `ctx.uuid` derives from it too, and could then be predicted.
    */
   readonly cause: string
   /**
-   * If the id can be used again: the generation of the shard's counts of erased ids (use-counts.ts) at the run's start.
+   * Set if a user has chosen the id, and so may use it again after this run is erased. That later run must get other
+   * idempotency keys, so the shard counts the erasures of each id (use-counts.ts). When the counts overflow, they start
+   * a new *generation*, which changes the keys for all ids.
+   *
+   * This is the generation at the run's start. If it has passed when the run is erased, the erasure need not be
+   * counted.
    */
   readonly generation?: number
   /** The encoded size of the input and the graph. */
@@ -226,12 +251,17 @@ export interface Predecessor {
   /** The commit that has replaced the run. Earlier commits and output do not belong to the current run. */
   readonly revision: number
   readonly hasOutput: boolean
-  /** Counts the inputs of all the runs that were replaced. */
+  /**
+   * For each input, how many runs with this id and that input have been replaced. The count goes into the next run's
+   * `cause`. So a run that is started again with the same id and input gets new idempotency keys.
+   */
   readonly inputs: UseCounts
 }
 
 /** Returns a run's nodes in the order of their numbers. */
 export function nodesOf({ nodes }: RunState): readonly NodeState[] {
+  // A graph keeps its nodes in an array. A function uses an object, because its steps leave the state and so leave
+  // gaps.
   return Array.isArray(nodes) ? nodes : Object.values(nodes)
 }
 
@@ -293,7 +323,10 @@ export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
   return actionAt(run, spec.compensates)
 }
 
-/** Whether the run's output may have chunks of a step, or links to its children's chunks. */
+/**
+ * A run's *output* is the stream of the chunks that its tasks pass to `ctx.write`, and has nothing to do with its
+ * result. Returns whether it may have chunks of this step, or links to the chunks of this step's children.
+ */
 export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
   return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
 }
@@ -308,12 +341,18 @@ export function stopOf(run: RunState): Stop | undefined {
   return run.stop ?? run.function?.unwinding
 }
 
-/** A function has its result from the moment that it returns, even if some of its steps are still open. */
+/**
+ * Whether the run has succeeded, and so has a value to return. A function has its result from the moment that it
+ * returns, even if some of its steps are still open.
+ */
 export function hasResult(run: RunState): boolean {
   return run.status === 'completed' || (run.function?.ending?.type === 'returned' && stopOf(run) === undefined)
 }
 
-/** Whether a caller or a parent can be told how the run has ended. */
+/**
+ * Whether a caller or a parent can be told how the run has ended: with a result, or by a failure or a cancellation.
+ * This can be true before `isFinished`, because a function may return while some of its steps are still open.
+ */
 export function hasOutcome(run: RunState): boolean {
   return isFinished(run.status) || hasResult(run)
 }
@@ -342,6 +381,7 @@ export function reopen(run: RunState, at: number): void {
   if (run.deadline !== undefined) run.deadline += at - resultAt
 }
 
+/** Whether a run with this status has ended, in whatever way. A stuck run has not, because it can be repaired. */
 export function isFinished(status: string): boolean {
   return status !== 'running' && status !== 'stuck'
 }

@@ -11,11 +11,12 @@ interface LostTasksOwner {
 }
 
 /**
- * Delays the requeueing of tasks whose worker has stopped responding, because it may only be busy and still running
- * them. A task is requeued once that worker has listed its jobs, has closed its connection, or has been silent for its
- * `taskLivenessTimeout`. That is much longer than entities wait to fail over, because repeating a task costs more.
+ * Delays the requeueing of tasks whose worker has stopped responding. That worker may only be busy, and still be
+ * running them. A task is requeued once the worker has listed its jobs, has closed its connection, or has been silent
+ * for its `taskLivenessTimeout`. That timeout is long, because a task that is requeued too early runs twice.
  *
- * While a task is here, it counts one of its `holds`, which keeps the task's queue from dispatching it.
+ * This class adds 1 to `queued.holds` for as long as it keeps a task. A task is not dispatched while `holds` is above
+ * 0.
  */
 export class LostTasks {
   readonly #ports: AppPorts
@@ -35,6 +36,8 @@ export class LostTasks {
 
   /** Requeues the task once none of `workers` can be running it unnoticed. */
   add(queued: QueuedTask, workers: readonly string[]): void {
+    // `isOpen` is false if the run no longer needs this attempt, or has moved to another host. Then there is no reason
+    // to wait for a worker.
     const silent = queued.isOpen ? workers.find((name) => this.#owner.isUnaccountedFor(name)) : undefined
     queued.holds++
     if (silent === undefined) {
@@ -65,7 +68,11 @@ export class LostTasks {
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
     for (const queued of tasks) {
       queued.holds--
-      // Requeue a task that is still needed, unless it is in its queue already. Requeueing a cancelled task ends it.
+      // A task is requeued if all three conditions hold:
+      // 1. It needs a worker (`isWaiting`): it is still open, no worker has it, and nothing else holds it back.
+      // 2. It has not blocked its host. If it has, `failIfBlocked` records the failed attempt here, and returns true.
+      // 3. It is not in its queue already (`isQueued`). A cancelled task is passed on even then, because `requeue` ends
+      // it.
       if (
         isWaiting(queued) &&
         !queued.source.failIfBlocked(queued, blocked) &&

@@ -21,9 +21,13 @@ export interface OutputRow {
  * The end of one run's *output* (the stream of what its tasks pass to `ctx.write`), in the memory of the run's owner.
  * It gives new events their positions, and keeps the newest rows for readers. Some of those may not be committed yet.
  *
+ * The output is a sequence of *events*. Most are *chunks*, the values that a task has written. Others say, for example,
+ * that a step has started over. An `OutputContent` is one event, or several consecutive chunks of one step. Once it has
+ * a position, it is a `Segment`. A row holds one or more segments.
+ *
  * A position is `[revision, offset]`: a commit of the run, and a count of the events since. A row is keyed by the
- * position of its last event. Each append writes one row, which is often just a few words and so mostly its key. Such
- * *loose* rows are merged into one once there are enough of them.
+ * position of its last event. Each append writes one row. That row often holds just a few words, so its key takes more
+ * space than its value. To save that space, such *loose* rows are merged into one once there are enough of them.
  */
 export class OutputTail {
   /** All events after this position are in memory. */
@@ -32,7 +36,10 @@ export class OutputTail {
   readonly #limits: AppLimits
   /** The position of the next event. Null until `startRevision`. */
   #next: Position | null = null
-  /** The rows that were merged last. Readers that are slightly behind need only some of them. */
+  /**
+   * The rows of the last merge, as they were before it. They are kept apart, so that a reader that is slightly behind
+   * gets only the few that it has missed, and not the whole merged row.
+   */
   #merged: OutputRow[] = []
   #loose: OutputRow[] = []
 

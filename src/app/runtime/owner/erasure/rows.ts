@@ -18,7 +18,7 @@ import { erasedRecordRows } from '../calls/idempotency.js'
 
 const PAGE_ROWS = 500
 
-/** What retention and erasure use of a `Shard`, which documents the members. */
+/** The shard whose rows are being cleaned up. It has the members of `Shard` that retention and erasure use. */
 export interface CleanedShard extends ParentShard {
   fetch<T>(read: () => Promise<T>): Promise<T>
   load(id: string): Promise<Activation>
@@ -94,7 +94,10 @@ export function sharedDelete(key: RowKey): RowWrite {
   return { key, value: null, dedupKey: key.slice(1).flat().join(' ') }
 }
 
-/** Deletes the rows of a span in several batches, starting at its end. For a log, that is oldest first. */
+/**
+ * Deletes the rows of a span in several batches, from its last key to its first. The keys of a log sort newest first,
+ * so this deletes a log's oldest commits first.
+ */
 export async function eraseSpan(shard: CleanedShard, span: Span): Promise<void> {
   for await (const page of pages(shard, { ...span, reverse: true })) {
     write(shard, deletesOf(page.map(({ key }) => key)))
@@ -104,6 +107,7 @@ export async function eraseSpan(shard: CleanedShard, span: Span): Promise<void> 
 
 /** Deletes a log up to and including the given revision, oldest first, so that it never has a gap. */
 export function eraseLog(shard: CleanedShard, key: EntityKey, revision: number): Promise<void> {
+  // A commit's key has the negated revision, so the span runs from `revision` down to the first commit.
   return eraseSpan(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0) })
 }
 
@@ -117,6 +121,7 @@ export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToV
   let count = 0
   for await (const page of pages(shard, spanUnder(keys.index(shard.key, 'idempotency', entity.id)))) {
     for (const { key, version } of page.filter((row) => row.version <= upToVersion)) {
+      // When the record expires. The retention index lists the replacement under this time.
       const indexMs = versionMs(version as Version) + idempotencyRecordMs
       write(shard, [sharedDelete(key), ...erasedRecordRows(entity, parseIdempotencyRecordKey(key).callId, indexMs)])
       count++

@@ -34,9 +34,14 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
 }
 
 /**
- * Computes the state that the current reducers give to an entity whose log ends with `tail`. It applies the events after
- * the revision `after` to the state at that revision. Without `after`, it applies all events to the initial state. No
- * events lead to a restored state, so it never starts before the last restore.
+ * Computes an entity's state by replaying its events through the current reducers. `tail` is the end of its log.
+ *
+ * `after` is the revision that the operator has passed as `from`. The replay takes the state at that revision, and
+ * applies the later events. If `after` is null, it takes the initial state, and applies all events.
+ *
+ * A *restore* is the exception. It replaces the state with an earlier one, and records no events from which a replay
+ * could compute that. So if the entity was restored at revision 40, the replay starts there by default, and must not
+ * start earlier.
  *
  * @throws HoldfastError `COMPACTED` if those commits are no longer kept, `COMMAND_FAILED` if a reducer fails, or
  * `INVALID_ARGUMENT`.
@@ -47,6 +52,8 @@ async function rebuildState(activation: Activation, tail: LogTail, after: number
   const createdRevision = tail.snapshot.createdRevision!
   const restoredAt = tail.snapshot.lastRestore?.revision ?? 0
   const lowest = Math.max(createdRevision, restoredAt)
+  // `from` is the revision whose state the replay starts with, or null for the initial state. `restoredAt === lowest`
+  // means that the entity has been restored since it was last created.
   const from = after ?? (restoredAt === lowest ? restoredAt : null)
   if (from !== null && (from < lowest || from > tail.revision))
     throw invalidArgument('from', from, `a revision of ${entityName(key)} from ${lowest} to ${tail.revision}`)
@@ -57,6 +64,7 @@ async function rebuildState(activation: Activation, tail: LogTail, after: number
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, { after: next - 1, upTo: tail.revision })) {
     if (rowType !== 'commit') continue
     const { events = [], erased } = decode<StoredCommit>(bytes)
+    // A gap means that retention has deleted commits. An `erased` commit is still there, but has lost its events.
     if (revision !== next || erased) throw historyGoneError(key, revision)
     next++
     for (const event of events) {
@@ -71,6 +79,11 @@ async function rebuildState(activation: Activation, tail: LogTail, after: number
   return machine.state
 }
 
+/**
+ * `oldest` is the commit at which the replay had to stop: the first one after a gap, or one that was erased. A replay
+ * from there does not need that commit's events. The error names the commit before it as missing, but never commit 0,
+ * because revisions start at 1.
+ */
 function historyGoneError(key: EntityKey, oldest: number): HoldfastError {
   const advice = `to keep the state as of that commit and apply the later events again, rebuild from ${oldest}`
   return trimmedError(key, Math.max(1, oldest - 1), `the oldest is ${oldest}: ${advice}`)

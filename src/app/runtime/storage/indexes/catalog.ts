@@ -42,7 +42,8 @@ export async function purgeDropped(db: Holdfast, stored: StoredEntityType, catal
   if (!records.every((record) => hasCaughtUp(record?.indexes, catalog))) return
   const type = { app: stored.app, type: stored.type }
   for (const id of catalog.dropped) {
-    // An index's keys begin with its rows that mark shards as ready, and its entries follow. So this span has both.
+    // In key order, an index's rows that mark shards as ready come first, and its entries follow. So the span from
+    // those rows to the same rows of the next id covers both.
     await db.deleteRange({ start: indexKeys.readiness(type, id), end: indexKeys.readiness(type, id + 1) })
     // Each shard also records which entries its entities have in the index.
     for (const shard of shardsOf(stored)) await db.deleteRange({ prefix: keys.index(shard, 'entries', id) })

@@ -1,10 +1,15 @@
 /**
- * Connects the execution of a workflow function to its *journal*, the stored list of its turns. In a *turn*, the
- * function receives the outcome of one step, and runs until it has to wait. A journal can also have *withdrawals*:
- * entries that take earlier turns back, for a restart or a retry. A *fault* is an error that stops the execution.
+ * An *execution* is one call of a workflow function, alive in a worker's memory. It advances in *turns*: in each, the
+ * function receives the outcome of one step, and runs until it has to wait. The run stores the turns in its *journal*.
  *
- * A turn is *live* if it is taken for the first time, and not replayed. A *job* is one stretch of the function's work
- * on a worker, and it sends its live turns to the run in *reports*.
+ * This file keeps an execution in step with the journal. The function's *job* (one stretch of its work on a worker)
+ * uses it in two stages:
+ *
+ * - `catchUp` replays the stored turns that the execution has not taken yet. For a new execution, that is all of them.
+ * - `takeTurns` then takes *live* turns, which happen for the first time. The job sends them to the run in one message,
+ *   a *report*, and the run appends them to the journal.
+ *
+ * An error that stops the execution is called a *fault*.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
@@ -83,7 +88,8 @@ export class JournaledExecution {
     this.#scope = {
       description,
       logFields,
-      // Code between steps gets no more time from the watchdog than an entity's handler does.
+      // The watchdog lets a handler block the event loop for its usual limit, or for `timeoutMs` if that is longer. So
+      // 0 gives the code between steps just the usual limit, which is also that of an entity's handler.
       timeoutMs: 0,
       // An unhandled rejection is only logged, and is no fault. Whether Node.js reports one depends on real time, so a
       // replay could behave differently.
@@ -118,7 +124,8 @@ export class JournaledExecution {
     this.#isInputLoaded = true
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
-    // This execution may have taken a turn that is now withdrawn, so a new one replays the journal from its start.
+    // A *withdrawal* is a journal entry that takes earlier turns back, for a restart or a retry. This execution may
+    // have taken one of those turns, and cannot undo it. So a new execution replays the journal from its start.
     if (this.entries > 0 && missed.some(isWithdrawal)) {
       missed = await this.#read(0, entries)
       this.#execution = this.#newExecution()
@@ -129,7 +136,8 @@ export class JournaledExecution {
   }
 
   /**
-   * Takes a live turn for as many of the outcomes as fit into one report. A turn that has a fault is left out.
+   * Delivers outcomes to the function, with one live turn for each, until the turns fill one report. Returns a
+   * `TurnReport` for each turn, which is that turn's part of the report. A turn that has a fault is left out.
    *
    * @throws HoldfastError if the journal cannot be read.
    */
@@ -146,11 +154,16 @@ export class JournaledExecution {
       if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
       const isSignal = delivery !== undefined && execution.waitsForSignal(delivery.step)
       if (isSignal && hasChangedInbox) break
-      // A *spilled* value is in a row of the journal instead of the run's state, so it has to be read.
+      // The value of an outcome can be elsewhere in two ways, which are resolved one after the other.
+      //
+      // First, a *spilled* value was moved from the run's state to a row of the journal. That row has to be read,
+      // unless the run has sent the value along in `encoded`. The result is `outcome`.
       const outcome =
         delivery?.isSpilled && delivery.encoded === undefined
           ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
           : delivery
+      // Second, the value may be only a reference to a *large value*, which is stored outside the journal. The function
+      // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
       const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
       if (actions === undefined || execution.fault !== null) break
@@ -177,8 +190,8 @@ export class JournaledExecution {
   }
 
   /**
-   * Finds out how the failure of a step, which the function has thrown, can be taken back so that the step can be
-   * retried. Returns null if it cannot. All turns must be committed.
+   * Call this when a step has failed, and the function has thrown that step's error. It finds out how the failure can
+   * be taken back, so that the step can be retried. Returns null if that is impossible. All turns must be committed.
    */
   async findRepair(step: string): ReturnType<typeof repairOf> {
     const entries = await this.#read(0, this.entries)
@@ -243,7 +256,10 @@ export class JournaledExecution {
     else this.logError(`${this.#scope.description} was suspended, but ${messageOf(error)}`)
   }
 
-  /** Returns undefined, and sets a fault, if the code has changed a built-in object. */
+  /**
+   * Turns any error into a fault, and then returns undefined. For example, `callHandler` throws if the function's code
+   * has changed a built-in object such as `Object.prototype`.
+   */
   async #runUserCode<T>(action: () => Promise<T>): Promise<T | undefined> {
     try {
       return await callHandler(this.#ports, this.#scope, action)

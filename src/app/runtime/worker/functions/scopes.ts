@@ -11,7 +11,10 @@ export interface Branch {
   /** The names of its open steps, including the steps of nested branches. */
   readonly steps: Set<string>
   hasLost: boolean
-  /** How many steps it has asked for since it lost. */
+  /**
+   * Once a branch has lost, each step that it asks for is refused. This counts them, to stop a branch that keeps
+   * asking.
+   */
   refusals: number
 }
 
