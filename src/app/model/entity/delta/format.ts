@@ -11,7 +11,10 @@ export const DeltaTag = { array: 0, edit: 1, rearrange: 2, splice: 3 } as const
 /** Pairs of a key and the delta of its value, to be applied in order. An empty array as the delta removes the key. */
 export type Edits = unknown[]
 
-/** The new items of an array: two numbers copy a run of old items (index and count), and an array holds new ones. */
+/**
+ * Describes the new items of an array. Two numbers, an index and a count, copy old items. An array holds new ones. For
+ * example, `[1, 2, ['x']]` turns `['a', 'b', 'c']` into `['b', 'c', 'x']`.
+ */
 export type Pieces = (number | unknown[])[]
 
 export type TaggedDelta =
@@ -53,7 +56,10 @@ export function replacementBy(value: unknown): unknown {
   return Array.isArray(value) ? [DeltaTag.array, value] : value
 }
 
-/** Returns the value after a delta. It changes containers and bytes in place, and keeps the objects of the delta. */
+/**
+ * Applies a delta, and returns the new value. Containers and bytes are changed in place. Objects in the delta become a
+ * part of the value without being copied, so the same decoded delta must not be applied twice.
+ */
 export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unknown {
   if (!Array.isArray(delta)) return delta
   const tagged = delta as TaggedDelta

@@ -4,7 +4,7 @@
  */
 import { DeltaTag, type Pieces } from './format.js'
 
-/** An item that occurs more often than this is looked for only in its first places. */
+/** If an item occurs many times, like the 0 in an array of zeros, only this many of its positions are tried. */
 const OCCURRENCES_MAX = 8
 /** Building an index of an array takes longer than this many searches. */
 const SEARCHES_MAX = 16
@@ -25,7 +25,8 @@ export function piecesOf(before: readonly unknown[], after: readonly unknown[], 
   const pieces: Pieces = []
   for (let at = 0; at < after.length; ) {
     let longest = { from: 0, count: 0 }
-    // An item has most likely kept its distance from the start or from the end.
+    // Try two likely positions first. An item before the change has kept its distance from the start of the array, and
+    // an item after the change has kept its distance from the end.
     const candidates = [at, at + before.length - after.length, ...finder.placesOf(after[at])]
     for (const from of candidates) {
       const countMax = from < 0 ? 0 : Math.min(before.length - from, after.length - at)
@@ -105,7 +106,8 @@ export function commonEnds<T extends string | Uint8Array>(before: T, after: T): 
   }
   while (prefix + suffix < sharedMax && before[before.length - 1 - suffix] === after[after.length - 1 - suffix])
     suffix++
-  // Half of a surrogate pair cannot be stored.
+  // A character such as an emoji takes two UTF-16 code units, a *surrogate pair*. Half of one cannot be stored as
+  // UTF-8. So if the prefix or the suffix ends inside a pair, shorten it by one.
   if (splitsPair(after, prefix)) prefix--
   if (splitsPair(after, after.length - suffix)) suffix--
   return { prefix, suffix }

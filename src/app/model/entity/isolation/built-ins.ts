@@ -12,7 +12,10 @@ interface Member {
   readonly value: unknown
 }
 
-/** Each repair is a new object, so that a guard can tell whether there has been another. */
+/**
+ * Records that a change to the built-in object `name` was undone. Each repair is a new object. So a guard can compare
+ * `lastRepair` by identity to see whether there has been another, even of the same built-in.
+ */
 interface Repair {
   readonly name: string
 }
@@ -128,9 +131,12 @@ let openGuards = 0
 let lastRepair: Repair | null = null
 
 /**
- * Brings the record up to date, and returns it. Outside of synchronous user code, a change may be deliberate, as when
- * the program loads a polyfill, so it is accepted. While an asynchronous handler is running, only new functions are
- * accepted: a polyfill assigns only functions, and a caller's input can never contain one.
+ * Brings the record of the built-in objects up to date, and returns it.
+ *
+ * A change that is found here was not made inside `protectBuiltIns`. It may be deliberate, as when the program loads a
+ * polyfill. If no asynchronous handler is running, it is accepted. Otherwise that handler may have made it, and it is
+ * undone unless the new value is a function. A polyfill assigns only functions, and a caller's input can never contain
+ * one.
  */
 function refresh(): BuiltIns {
   if (recorded?.areIntact()) return recorded

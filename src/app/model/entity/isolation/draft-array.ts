@@ -28,7 +28,10 @@ export class DraftArray extends DraftNode {
   ])
 
   declare readonly target: unknown[]
-  /** The reducer may have read the containers in `[start, end)`, even if `usedKeys` does not list them. */
+  /**
+   * The span of indexes that a method such as `find` has passed over. The reducer may have read the objects in `[start,
+   * end)`. They are not listed in `usedKeys`, because one span is much cheaper than an entry for each.
+   */
   scanned: { start: number; end: number } | null = null
   /** How often items have been moved behind the proxy. */
   moves = 0
@@ -113,7 +116,10 @@ export class DraftArray extends DraftNode {
     return this.proxy
   }
 
-  /** Moves items, together with all that is known about their indexes. `newIndexOf` returns null for a removed item. */
+  /**
+   * Calls `moveItems`, and updates what is recorded by index: `usedKeys`, `scanned` and `minLength`. `newIndexOf` maps
+   * an item's old index to its new one, and returns null for a removed item.
+   */
   #move(newIndexOf: (index: number) => number | null, moveItems: () => void): void {
     const { target } = this
     // This throws if the reducer has returned.

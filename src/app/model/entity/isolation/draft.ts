@@ -27,7 +27,9 @@ const PART_BYTES_MAX = 16
 export interface ReducerCost {
   /** An upper bound on the growth of the encoded state. */
   addedBytes: number
-  /** The work of applying their deltas. What a reducer only reads costs a load nothing. */
+  /**
+   * The work that a load will need to apply their deltas. Reads do not count, because a load does not run the reducers.
+   */
   operations: number
 }
 
@@ -56,7 +58,10 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
 interface OwnLeaf {
   readonly node: StateNode
   readonly key: unknown
-  /** `key` is stale once `movesOf(node)` differs from this. */
+  /**
+   * How often the array's items had been moved, for example by `shift`, when the leaf was read. If `movesOf(node)` has
+   * risen since, the leaf may no longer be at `key`.
+   */
   readonly moves: number
   readonly original: Date | Uint8Array
 }
@@ -182,9 +187,11 @@ class Draft implements DraftAccess, ReducerTrace {
   }
 
   /**
-   * Returns what to store for a leaf of the state that was found under a written key. If the leaf has left its old
-   * place, the first new place keeps the object itself, so that the delta can describe a move. Any other place gets a
-   * copy.
+   * Returns what to store for a leaf of the state that was found under a written key. After `s.b = s.a`, one date would
+   * be in two places, so `s.b` gets a copy.
+   *
+   * If the reducer has also overwritten `s.a`, the date has only moved. Its first new place then keeps the object
+   * itself, so that the delta can describe a move. Any further place gets a copy.
    */
   #placeOwnLeaf(leaf: Date | Uint8Array): object {
     const { node, key, moves } = this.#ownLeaves!.get(leaf)!
@@ -195,8 +202,9 @@ class Draft implements DraftAccess, ReducerTrace {
   }
 
   /**
-   * Handles the items that a method such as `find` has read. From most of them it has read only primitives, so they are
-   * just marked as visited, which still detects an alias. The others become used keys, and are validated.
+   * Handles the items that a method such as `find` has passed over. Usually the reducer has read only primitives from
+   * them, as in `list.find((item) => item.id === id)`. Such an item cannot have changed. It is only marked as visited,
+   * so that an alias of it elsewhere is still detected. Any other item becomes a used key, and is validated.
    */
   #visitScanned(array: DraftArray): void {
     const { target, scanned } = array

@@ -38,7 +38,10 @@ export function lend<T>(frozen: T): T {
   return isObject(frozen) && immutability.get(frozen) !== true ? freeze(frozen) : frozen
 }
 
-/** Throws if `part` cannot be stored. Encoding `root` then gives the same error, but with the path to the part. */
+/**
+ * Throws if `part`, which is somewhere inside `root`, cannot be stored. The first check does not know the path to the
+ * part. So if it fails, all of `root` is encoded, which throws the same error with the path.
+ */
 export function expectStorable(part: unknown, root: unknown): void {
   try {
     expectStorablePart(part, [''])
@@ -104,7 +107,8 @@ class Freezer {
     const isOldImmutable = previous !== null && immutability.get(previous) === true
     let isSame = previous?.length === value.length
     for (let at = 0; at < value.length; at++) {
-      // This finds a hole, and also ends the visit of a huge sparse array.
+      // A *hole* is a missing index, and cannot be stored. Throwing at the first one also keeps this loop from running
+      // through a huge sparse array such as `new Array(1e9)`.
       if (value[at] === undefined && !(at in value)) expectStorable(value, this.#root)
       const old = oldItems[at]
       const item = isOldImmutable && Object.is(value[at], old) ? old : this.visit(value[at], old, depth)

@@ -23,8 +23,8 @@ export interface ObjectRecord {
   /** Null if nobody may change the object. */
   owner: Owner | null
   /**
-   * Whether a change may be undone from `contents`. That is safe only for a record from before any handler ran, because
-   * a later one may already include some user's data.
+   * Whether a change may be undone by writing `contents` back. That is safe only if the record was made before any
+   * handler ran. A later record may already include some user's data, which would then stay in the object for good.
    */
   readonly isRestorable: boolean
 }
@@ -67,8 +67,8 @@ export function expectUnshared(what: string, value: unknown, owner: Owner = Symb
 }
 
 /**
- * Like `expectUnshared`, for code that may keep a cache. Returns whether an object has been changed since somebody else
- * gave it to us.
+ * Like `expectUnshared`, but it normally returns true instead of throwing. It is for code that may change a shared
+ * object on purpose, such as a cache. True means that an object has been changed since somebody else gave it to us.
  *
  * @throws HoldfastError `COMMAND_FAILED` only if that object is part of an initial state, and so has been restored.
  */
@@ -99,7 +99,8 @@ function findChanges(value: object, owner: Owner) {
       continue
     }
     hasForeignChange = true
-    // The first owner may still be running, and its object now holds somebody else's data. So it must fail too.
+    // The handler that first gave us the object may still be running, and the object now holds somebody else's data.
+    // With no owner, that handler fails too when it next uses the object.
     record.owner = null
     if (record.isRestorable) {
       restoreContents(object, record.contents)

@@ -36,11 +36,14 @@ export class StateNode implements ProxyHandler<object> {
   readonly proxy: object
   /** The distance from the root of the state, when the node was first read. */
   readonly depth: number
-  /** The keys that a reducer has written (true), or from which it has only read an object (false). Indexes are numbers. */
+  /**
+   * The keys that a reducer has used. The value is true if it has written the key. It is false if it has only read an
+   * object from there, inside which it may have changed something. The indexes of an array are numbers.
+   */
   usedKeys: Map<unknown, boolean> | null = null
   /**
-   * For an array, its shortest length since the proxy was created. If it has grown since, it may have holes from there
-   * on.
+   * For an array, its shortest length since the proxy was created. Only the indexes from there on can be *holes*
+   * (missing items) that growth has left. For example, `list[5] = x` on a list of 2 items leaves holes at 2, 3 and 4.
    */
   minLength: number
   readonly #access: StateAccess
@@ -94,7 +97,10 @@ export class StateNode implements ProxyHandler<object> {
     return keys
   }
 
-  /** Returns objects through a getter. A change to the bare object would be in no commit, and so be lost in a crash. */
+  /**
+   * If the property's value is an object, this describes it as a getter, which returns the proxy. The ordinary
+   * descriptor would expose the object itself. A change to that would be in no commit, and so be lost in a crash.
+   */
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
     const descriptor = Reflect.getOwnPropertyDescriptor(target, key)
     if (!isObject(descriptor?.value)) return descriptor

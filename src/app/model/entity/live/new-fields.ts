@@ -4,8 +4,9 @@
  *
  * Comparing the restored state with a fresh one would not show what is new. A missing key may have been deleted by a
  * tick, and a list that starts empty says nothing about its items. So we keep a *baseline*: what the old code's
- * `live.initialState` returned. The new code's is called with the same argument, and each result is a *sample*. A
- * sample can differ from the baseline only by chance, or because the code has changed.
+ * `live.initialState` returned. We call the new code's `live.initialState` with the same argument, and each result is a
+ * *sample*. If the baseline is `{ x: 0 }` and the samples are `{ x: 0, speed: 1 }`, then `speed` is new. Several
+ * samples are taken, because the function may use random numbers.
  *
  * `findNaN` catches the new fields that this misses, since arithmetic on a missing field yields NaN.
  */
@@ -91,8 +92,8 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   for (const field of added) yield* findValueOf(field, place, removed)
   for (const field of names) yield* findChanges(inside(place, pathOf(place, field), (value) => valuesOf(value, field)))
 
-  // An object whose values are all objects may be a map from ids. The entries that ticks have added to it are in no
-  // sample, so they get the same new fields as the entries that are.
+  // An object whose values are all objects may be a map from ids, such as `players: { ann: {…} }`. If a tick has added
+  // `bob`, no sample has that key. So `bob` gets the same new fields as the entries that the samples do have.
   if (!after.flatMap((object) => valuesOf(object)).every(isRecord)) return
   const entries = inside(place, `${place.name}[]`, valuesOf)
   const sampledKeys = new Set([...names, ...allKeys(before)])
@@ -103,8 +104,11 @@ function* findChangesInObjects(place: Place): Generator<Change> {
 }
 
 /**
- * Decides the value of a new field. It cannot be known if another field has gone, which may be a rename, or if the
- * items of a collection start with different values.
+ * Decides which value a new field gets in the restored state. In two cases that cannot be known:
+ *
+ * - Another field has gone. If `hp` was renamed to `health`, the new field needs the old one's value, not the initial
+ *   one.
+ * - The field is in the items of a collection, and starts with different values in different items.
  */
 function* findValueOf(field: string, place: Place, removed: readonly string[]): Generator<Change> {
   const name = pathOf(place, field)

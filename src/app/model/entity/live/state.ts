@@ -52,7 +52,11 @@ export class LiveState {
   #saved: object | null = null
   /** Null before the first tick, and after a failed one, which may have left it half changed. */
   #working: WorkingCopy | null = null
-  /** All ticks count as one user of an object, because they may change a part of the state between two events. */
+  /**
+   * Identifies the ticks to the check for shared objects (shared-objects.ts). That check fails if an object has changed
+   * between two uses by different owners. A tick may put a part of the live state into an event, and a later tick may
+   * change it and do so again. So all ticks have one owner.
+   */
   readonly #owner = Symbol()
 
   constructor(key: EntityKey, schemaVersion: number, { checkpoint, origin }: StoredLiveState = {}) {
@@ -132,7 +136,8 @@ export class LiveState {
     if (state === null) return null
     const origin =
       this.#uncheckedOrigin && migrateOrigin(machine.definition, this.#uncheckedOrigin, checkpoint.schemaVersion)
-    // This also finds a change for which a migration is missing.
+    // Besides adding new fields, this throws if the fields have changed in a way that needs a migration, and none has
+    // done it.
     if (origin !== undefined) addFieldsSince(origin, machine, state)
     const source = origin?.durableState ?? machine.state
     return { state, originRow: encodeOrigin(machine, source, sampleOf(machine, source)) }
@@ -151,8 +156,8 @@ export class LiveState {
   /** Checks what a tick has left, so that no later checkpoint can fail, and returns its frozen copy. */
   #capture(working: WorkingCopy): object {
     working.adopt()
-    // `initialState` does not show the fields of objects that ticks create. If a restored one lacks a new field, a NaN
-    // is the first sign of it.
+    // A deploy may add a field to objects that ticks create, such as bullets. `initialState` has no such objects, so
+    // the restored ones do not get the field. Arithmetic on the missing field then yields NaN, which is reported here.
     const place = working.hasNaN ? findNaN(working.root) : null
     if (place !== null) throw stateError(`state${place} is NaN; ${NAN_ADVICE}`)
     working.hasNaN = false
@@ -199,7 +204,10 @@ function addFieldsSince({ durableState, initialState }: LiveOrigin, machine: Ent
   return addNewFields(state, initialState, () => sampleOf(machine, durableState))
 }
 
-/** Returns what `live.initialState` makes of a durable state, or null if it fails, which a running game need not notice. */
+/**
+ * Returns what `live.initialState` makes of a durable state. Returns null if it throws. The result is needed only to
+ * find new fields, so that error must not stop a live state that exists already.
+ */
 function sampleOf({ definition }: EntityMachine, durableState: unknown): unknown {
   try {
     return cloneValue(expectSynchronous('it', definition.live!.initialState(cloneValue(durableState))))

@@ -15,12 +15,16 @@ type Properties = Record<string, unknown>
 const PART_BYTES_MAX = 16
 const NUMBER_BYTES_MAX = 9
 
-/** Says whose object this is, and which call of `adopt` has last found it. */
+/**
+ * Marks each object with the `WorkingCopy` that it belongs to, and the last pass that has found it. If one pass finds
+ * an object twice, that object is in two places.
+ */
 const marks = createObjectTags<{ readonly holder: WorkingCopy; pass: number }>()
 
 /**
- * Between ticks, its objects form a tree that shares nothing with the rest of the process. So a tick behaves the same
- * on them as on a state that was restored from the store.
+ * A copy of the live state that ticks may change. Between ticks, its objects form a tree: no object is in two places,
+ * and none is shared with the rest of the process. A state that is restored from the store is such a tree too. So a
+ * tick behaves the same before and after a restart.
  */
 export class WorkingCopy {
   readonly root: object
@@ -44,7 +48,9 @@ export class WorkingCopy {
   }
 
   /**
-   * Replaces the objects that a tick has added with copies. They may belong to the durable state, an input or a module.
+   * Replaces the objects that a tick has added with copies. An added object may also be a part of something else, such
+   * as the entity's ordinary state, an input or a module-level constant. Without the copy, the next tick would change
+   * that too.
    *
    * @throws HoldfastError if an object is in two places, cannot be stored, or has been changed for another entity.
    */

@@ -152,8 +152,11 @@ export function parentLink({ caller }: RunContext, { depth, tag }: Pick<ParentLi
 }
 
 /**
- * Whether a parent's order is meant for another run with this id. A parent may cancel its child before it learns that
- * the start was rejected, because the chosen id belongs to this run, which must go on.
+ * Whether a parent's cancel or terminate is meant for another run with this id.
+ *
+ * Say that a parent starts a child with the chosen id `order-7`, which this run already has. That start is rejected.
+ * The parent may cancel its child before it learns so, and the cancel then arrives here. Its tag is not this run's, so
+ * this run goes on.
  */
 function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boolean {
   return typeof tag === 'object' && tag?.generatedId !== undefined && !isEqualValue(parent?.tag, tag)
@@ -245,7 +248,8 @@ export const commands = {
   retry(ctx: RunContext, { step: name, force }: RunFields<'retry'>): number {
     const run = requireRun(ctx)
     if (name === undefined) {
-      // A failed run rejects this with FINISHED, whereupon the SDK starts the run over.
+      // A failed run rejects this with FINISHED. The SDK handles that error by starting the run again from the
+      // beginning.
       if (run.status === 'failed') expectOpen(ctx, run, 'its steps cannot be retried')
       const count = retrySafeSteps(ctx, run)
       // Tell the caller why nothing is retried.
@@ -340,15 +344,16 @@ function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): nu
 }
 
 /**
- * Rejects a retry if a descendant of this step is stuck in a way that only a decision about its own step can repair.
+ * Rejects a retry if a descendant of this step is stuck, and a plain retry would not help it. An operator has to decide
+ * about the stuck step in that run itself, for example by completing it.
  */
 function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
   if (stuckChildren(run, node).some(({ repair }) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
 }
 
 /**
- * Rejects the repair of a step that only waits for a stuck descendant, and names that descendant. A value or a decision
- * concerns one particular step, so it is not passed down.
+ * Rejects the repair of a step that only waits for a stuck descendant, and names that descendant. A plain retry is
+ * passed down to children, but `complete` is not, because its value is meant for one particular step.
  */
 function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
   const cause = descendantCauseOf(run, node)

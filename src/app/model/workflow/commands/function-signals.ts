@@ -24,7 +24,8 @@ const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
 /**
- * The higher limits for a signal that the function is waiting for. An inbox full of other signals must not keep it out.
+ * The limits are a little higher for a signal that the function is waiting for. Otherwise an inbox full of signals that
+ * nothing reads would keep out the one that lets the function go on.
  */
 const AWAITED_MAX = { signals: UNREAD_MAX.signals + 10, bytes: UNREAD_MAX.bytes + 16 * 1024 }
 /** The limit on unanswered updates. One commit must be able to write the answers to all of them. */
@@ -115,8 +116,8 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
     const problem = `${ctx.id} is not waiting for ${name} with the question ${formatArgument(question)}`
     throw rejection('NOT_WAITING', `${problem}; it was answered, has timed out, or has not been asked`)
   }
-  // A signal without a question is normally queued even if nothing waits for it yet. The exception follows: the only
-  // wait for this name expects a question, so the sender has probably forgotten it.
+  // A signal without a question is normally queued, even if nothing waits for it yet. It is rejected only if all the
+  // waits for its name expect a question. The sender has then probably forgotten to pass that.
   if (wait !== undefined || isUpdate || index.find('matched', ({ spec }) => addressOfWait(spec) === key)) return
   if (index.find('listening', ({ spec }) => spec.target === name && spec.question !== undefined))
     throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
@@ -128,8 +129,8 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
 }
 
 /**
- * Returns the signal's size, or rejects it if the inbox is full. It cannot wait for room instead, because messages keep
- * their order, and it would block a later `cancel` from the same sender.
+ * Returns the signal's size, or rejects it if the inbox is full. The signal cannot wait for room instead. The messages
+ * of one sender arrive in order, so a waiting signal would hold up a `cancel` that was sent after it.
  */
 function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
   const { signals } = run.function

@@ -35,7 +35,8 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
   noteDelivery(ctx, run, message, outcome)
-  // Only the command of a step asks its receiver to keep a *receipt*: the outcome, with which it answers a repetition.
+  // `receipt: 'keep'` asks the receiver to keep the outcome, so that it can answer a repeated message without running
+  // it again. Only the command of a step has that, so it identifies such a message.
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   if (message.name === 'startChild') return onStartSettled(ctx, run, message, outcome)
   // A rejection of any other message means that its receiver has ended.
@@ -47,8 +48,8 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
 }
 
 /**
- * A step no longer counts as stuck once its message has found a host, or once a child has started after earlier starts
- * were refused for lack of the required versions.
+ * A step is stuck while no host takes its message, or while no host has the versions of the code that its child needs.
+ * This records that the message has now got through, so that the step is no longer stuck.
  */
 function noteDelivery(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const step = senderStepOf(run, message)
@@ -66,9 +67,10 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   if (!isUnknown(outcome)) return ctx.emit('childFailed', { ...event, ...failure })
-  // The outcome is unknown. A child is kept until its parent has its outcome, so here it does not exist (see
-  // child-protocol.ts), and the start can be sent again. But if the step is stopping, that start would arrive after its
-  // cancellation.
+  // The outcome of the start is unknown. But a child is not deleted before its parent has its outcome, and this run is
+  // still waiting for that. So the child was never started (see child-protocol.ts), and the start can be sent again.
+  // The exception is a step that is stopping. The new start would arrive after the cancellation, and the child would
+  // run on.
   if (isStopping(run, nodeAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
   else resend(ctx, message)
 }
@@ -130,8 +132,8 @@ export function childStuck(ctx: RunContext, { report, tag }: RunFields<'childStu
 }
 
 /**
- * The command with which a parent passes on a retry. From then on the parent counts this run as not stuck, so it must
- * get a report even if the retry has changed nothing.
+ * The command with which a parent passes on an operator's retry. When it sends this, the parent stops counting this run
+ * as stuck. So this run always answers with a report. Without one, the parent would not learn that it is still stuck.
  */
 export function retryForParent(ctx: RunContext): void {
   const run = requireRun(ctx)
@@ -245,7 +247,11 @@ function anyChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
   return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : nodeNumber, item, child }
 }
 
-/** `sender` is a child's `workflow/id`. In the returned `name`, a chosen id is replaced with the generated one. */
+/**
+ * Finds out which child has sent a message. `sender` is its `workflow/id`, and the returned `child` is that id. The
+ * returned `name` is `workflow/<generated id>`, even if the workflow's code has chosen another id. Only the generated
+ * id shows the item and the attempt.
+ */
 function identifyChild(tag: ChildTag, sender: string): { nodeNumber: number; name: string; child: string } {
   const idStart = sender.indexOf('/') + 1
   const child = sender.slice(idStart)

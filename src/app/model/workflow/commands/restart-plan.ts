@@ -77,9 +77,9 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     const { step: name, node: number, error, cancelled } = outcome
     const withdrawnStep = withdrawnSteps.get(name)
     if (withdrawnStep === undefined) {
-      // A turn that is kept has asked for this step, so it does not run again. `shown` is the journal's description of
-      // the step, which every turn with an outcome has. Its short form has no status, and is used only for a completed
-      // step.
+      // A turn that is kept has asked for this step, so it does not run again, and its outcome is redelivered. `shown`
+      // is the journal's description of the step, and every turn with an outcome has one. It lacks `status` only in its
+      // short form, which is used only for a completed step.
       redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
       continue
     }
@@ -110,9 +110,12 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
 }
 
 /**
- * Whether the operator must confirm that a step runs again. A wait has no effect, and a task or inline step may run
- * more than once anyway. But commands, children and transactions otherwise happen exactly once. Any work needs
- * confirmation if it `isBesideStep`: repeated only because the same turn asked for it and for the named step.
+ * Whether the operator must confirm with `force` that a step runs again:
+ *
+ * - A wait has no effect, so it never needs that.
+ * - A command, a child or a transaction always needs it, because it otherwise happens exactly once.
+ * - A task or an inline step may run more than once anyway, and needs it only if it `isBesideStep`. Say that one turn
+ *   asked for A and B, and the operator restarts from A. B then runs again too, which the operator may not expect.
  */
 export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
@@ -120,8 +123,8 @@ export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBe
 }
 
 /**
- * Rejects the restart if a kept turn has ended the function. A restart forgets the run's result, and that turn would
- * not be taken again to supply it.
+ * Rejects the restart if the function has returned, or continued as new, in a turn that is kept. The named step is then
+ * a part of the cleanup that followed. A restart forgets the run's result, and only that turn could supply it again.
  */
 function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | undefined): void {
   if (!kept.some(([, { ending }]) => ending === 'returned' || ending === 'continued')) return

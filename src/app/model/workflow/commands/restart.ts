@@ -73,8 +73,8 @@ export function requireFunction(id: string, run: RunState): FunctionRun {
 
 function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: RestartPlan): void {
   const { round, entries } = run.function
-  // A run that has its result can be restarted, unless it was terminated, or is a child whose parent has already used
-  // the result. Any other run must still be active.
+  // Normally, only an active run can be restarted. A run that has its result can be too, with two exceptions: it was
+  // terminated, or it is a child, whose parent has already used that result.
   const mustBeActive = !hasResult(run) || run.parent !== undefined || run.status === 'terminated'
   if (mustBeActive)
     expectActive(
@@ -121,8 +121,10 @@ function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean):
 }
 
 /**
- * Rejects the restart if the function would need the result of a kept step that the run no longer has. A result that
- * arrives after the function has returned is dropped, unless a compensation needs it or it is in the journal.
+ * Rejects the restart if the function would need a result that the run no longer has.
+ *
+ * Say that the function starts a step, and returns without awaiting it. When the result arrives, the run drops it,
+ * unless a compensation needs it or it is in the journal. A restart that keeps this step would have nothing to deliver.
  */
 function expectOutcomeKept(node: NodeState): void {
   if (node.delivery !== 'abandoned' || node.status !== 'completed' || hasCompensation(node)) return
@@ -132,7 +134,8 @@ function expectOutcomeKept(node: NodeState): void {
 }
 
 function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
-  // A step is beside the named one if the same turn asked for both, that is, after the same outcome.
+  // A step is *beside* the one that the operator has named if the same turn asked for both. Each turn receives one
+  // outcome, so that is the case if both were asked for after the same step.
   const isBesideStep = (node: NodeState) =>
     step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
   const repeatedInState = withdrawn.filter(
@@ -160,6 +163,6 @@ function isInlineAttemptAtWorker(run: FunctionRun, node: NodeState): boolean {
 
 function mayHaveHadEffect(node: NodeState): boolean {
   if (!isActionNode(node) || node.startedAt === undefined) return false
-  // A task that has no worker now may have had one.
+  // A running task counts even if it has no worker now, because a worker may have begun it earlier.
   return isRunningTask(node) || isInDoubt(node) || outcomeOf(node).status !== 'failed'
 }

@@ -68,15 +68,18 @@ export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }
   sender.send({ type, to: id, ...parentCommands.childEnded({ outcome: childOutcomeOf(sender.name, run), tag }) })
 }
 
-/** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
+/**
+ * Whether the run has become stuck, has stopped being so, or is stuck for another reason, since it last told its
+ * parent.
+ */
 function isReportDue(name: string, run: RunState): boolean {
   if (run.parent === undefined || hasOutcome(run)) return false
   return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
 
 /**
- * Updates the parent's idea of whether the run is stuck. Returns true if the report has to wait because this commit is
- * full.
+ * Sends the parent a report on whether the run is stuck, if that has changed. Returns true if the report has to wait
+ * because this commit is full.
  */
 export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
   if (run.parent === undefined || (run.status !== 'stuck' && run.reported === undefined)) return false
@@ -215,7 +218,10 @@ function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
   return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
 
-/** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
+/**
+ * Sends *orders* to open children: messages that tell them to retry or to stop. If both are waiting to be sent, the
+ * retries go first, because they were given first.
+ */
 function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
   const { sender } = room
   const { spec, children } = node
@@ -257,8 +263,8 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
   const error = status === 'failed' && run.stop?.status === 'failed' ? run.stop.error : ended
   if (isUndone(run)) return { status, error, isUndone: true }
   const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
-  // `keepsKeys` lets a retry of this child take over its idempotency keys. Only a graph allows that: a function may
-  // take another path the next time, on which the same key would belong to another step.
+  // With `keepsKeys`, a retry of this child gets the same idempotency keys. That is safe only for a graph, whose steps
+  // are fixed. A function may take another path the next time, and the same key could then belong to another step.
   const keepsKeys = needsUndo && run.function === undefined
   // List the steps whose effects a retry would repeat. A task that gets its idempotency key again is left out, because
   // it can be deduplicated, like any retry of a task.
@@ -276,8 +282,9 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
 }
 
 /**
- * Whether a retry of the run is certain to give this step the same idempotency key. A key depends on the arguments, so
- * none of them may be the result of another step, which may differ the next time.
+ * Whether a retry of the run is certain to give this step the same idempotency key. A key depends on the step's
+ * arguments. If one of them is the result of another step, it may differ the next time, and so may the key. An `after`
+ * input is only awaited, and is no argument.
  */
 function hasRepeatableKey({ spec }: ActionNode): boolean {
   return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)

@@ -1,8 +1,9 @@
 /**
  * Acquires and releases the permits of a run and its steps (decision 0090).
  *
- * Reducers only say who is waiting and who is working. `syncPermits` derives the messages from that after every handler,
- * so the commit that ends an attempt in any way also releases its permits.
+ * Reducers send no messages. They only record which steps are waiting and which are working. After every handler,
+ * `syncPermits` compares that with the permits that the run has, and sends the requests and releases. So no way of
+ * ending an attempt can forget to release its permits.
  *
  * A *permit* is the permission to start, which a concurrency or rate limit grants. Each limit and key has an entity,
  * its *limiter*, which answers `acquire` with a grant or with a position in its queue. A queued request is granted
@@ -45,8 +46,8 @@ import { definiteFailure } from './outgoing.js'
 type WaitFailure = Parameters<typeof definiteFailure>[0]
 
 /**
- * One commit sends at most this many requests, and as many releases. The commits that record their replies send the
- * rest.
+ * One commit sends at most this many requests, and as many releases. Each reply causes another commit, which sends
+ * more.
  */
 const MESSAGES_PER_COMMIT_MAX = 100
 
@@ -70,7 +71,8 @@ export function syncPermits(ctx: RunContext, run: RunState): void {
 export function recordStart(ctx: RunContext, run: RunState, node: Holder): void {
   for (const permit of unreportedStarts(run, node)) {
     ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
-    // A permit that is only for a rate is now obsolete, and its release reports the start.
+    // A permit for a concurrency limit is held until the work ends, so the start needs a message of its own. A permit
+    // that is only for a rate is no longer needed. It is about to be released, and the release reports the start.
     if (permit.grant?.hasConcurrency) send(ctx, permit.limit, limiterCommands.start({ tag: tagOf(run, permit) }))
   }
 }
@@ -117,7 +119,8 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
   for (const node of permitIndexOf(run).changedHolders()) {
     if (!isWaiter(run, node)) continue
     const event = { at: ctx.nowMs, ...(node !== WHOLE_RUN && { node }) }
-    // A step that needs a limit which its own run or an ancestor holds could wait for ever, so it fails instead.
+    // A step fails if it needs a limit that its own run or an ancestor holds. With a concurrency of 1, for example, the
+    // step would wait for the run's permit, which is released only after the step has ended.
     const mayBeBlocked = node !== WHOLE_RUN && held.length > 0
     const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
     if (blocked !== undefined) {
@@ -161,7 +164,10 @@ function release(ctx: RunContext, run: RunState, permit: Permit): void {
   ctx.emit('permitReleased', { at: ctx.nowMs, serial })
 }
 
-/** A limiter accepts every request, unless it has a fault. The waiter must then not wait unnoticed. */
+/**
+ * Fails the waiter of a request that the limiter has not accepted. That happens only if the limiter has a fault. No
+ * grant will ever come then, so the waiter would otherwise wait for ever.
+ */
 function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome): void {
   const message = `the limit ${limit} could not be acquired: ${Object.values(outcome).join(': ')}`
   failWaiter(ctx, node, { name: 'Error', code: 'LIMIT_FAILED', message })

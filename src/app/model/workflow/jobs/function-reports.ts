@@ -28,9 +28,10 @@ import { appendEntries, recordTurns } from './turns.js'
  * Only one job at a time may append to the journal. A job gets that right when its first report is accepted, and is
  * then recognized by its host and `serial`, which tells the calls on that host apart. `sequence` numbers its reports.
  *
- * A host may dispatch a job from a state that it then fails to commit, because it loses the shard. So a first report
- * must name the current *claim* (the host's period of ownership), and the journal's current length (`entries`).
- * `claimId` is the current claim, or null if the job has been given to another worker.
+ * A host may dispatch a job, and then lose the shard before it has committed the state that the job started from. That
+ * job may have seen outcomes which the run does not have, and must not write. So a first report must name the current
+ * *claim* (the host's period of ownership), and the journal's current length (`entries`). `claimId` is the current
+ * claim, or null if the job has been given to another worker.
  */
 export function classifyReport(
   run: RunState | undefined,
@@ -89,7 +90,10 @@ export function recordResults(ctx: RunContext, results: readonly Uint8Array[], i
   return completed
 }
 
-/** An idle job must go on if work has come while its report was under way. */
+/**
+ * Whether the job may end with this report. A job that is 'leaving' always may. An idle job must go on if new work has
+ * come while its report was under way, unless the run is stopping.
+ */
 function mayEnd(run: FunctionRun, { jobId, state }: FunctionReport): boolean {
   if (state === 'busy' || !isCurrentJob(run, jobId)) return false
   return state === 'leaving' || run.stop !== undefined || !hasWork(run)
@@ -101,7 +105,8 @@ function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault 
   const { uncaught, abandonsSteps, ...outcome } = fault
   const hasBlamedStep = uncaught !== undefined && maybeBlameStep(ctx, run, uncaught)
   if (hasBlamedStep) return
-  // Without `jobEnded`, the job counts as lost, and its inline steps as possibly started.
+  // `abandonsSteps` says that the job has aborted inline steps, instead of waiting for their results. `jobEnded` is
+  // then left out on purpose. The run treats the job as lost, and so assumes that those steps may have had an effect.
   if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
   recordReport(ctx, { jobId, host, serial, durationMs: 0, outcome })
 }

@@ -30,7 +30,8 @@ export const TURNS_PER_REPORT_MAX = 200
 export function functionStartOf(run: FunctionRun, claimId: string): FunctionStart {
   const { round, entries, unwinding } = run.function
   const ready = readyOutcomes(run)
-  // The row of a spilled value may not be committed yet, so its outcome waits for the reply to the first report.
+  // The job has to read a spilled value from its row, and that row may not be committed yet. So the list stops before
+  // the first such outcome. The job gets the rest in the reply to its first report.
   const firstNeedingRow = ready.findIndex(({ isSpilled, encoded }) => isSpilled && encoded === undefined)
   return {
     claimId,
@@ -45,7 +46,8 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
 }
 
 /**
- * Returns the function's input. Its node has one if a schema has parsed the run's input, or if it has continued as new.
+ * Returns the input of the function's current round. It is the run's input, unless the function's own node has another.
+ * That is so if a schema has parsed the input, or if the function has continued as new.
  */
 export function roundInputOf(run: RunState): unknown {
   const values = inputValues(run, functionNodeOf(run))
@@ -84,8 +86,8 @@ export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutco
   if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
   const signal = signalFor(run, ended)
   const { value, bytes } = signal ?? ended
-  // A signal without data may have the value null, which a wait with a timeout could mistake for the timeout. So leave
-  // the value out.
+  // A wait with a timeout returns undefined when it times out, and so returns `true` for a signal without data. Such a
+  // signal may have the value null, which the function could mistake for the timeout. So leave the value out.
   if (signal?.isEmpty && ended.spec.ms !== undefined) return { step, node, bytes }
   return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
 }

@@ -109,7 +109,10 @@ export function isSuspect({ losses }: WorkerNode): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }
 
-/** Whether a suspect may run beside others. It may not once it was lost while alone, or twice more among others. */
+/**
+ * Whether a suspect may run at the same time as other suspects. It must run alone once it has been lost while it was
+ * the only suspect (`crashes`), or has been lost twice more since it became a suspect.
+ */
 export function mayJoinSuspects(node: WorkerNode): boolean {
   return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
 }
@@ -122,8 +125,10 @@ export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
 }
 
 /**
- * Returns what should be committed of a report, or null. Of an obsolete job, only a success matters. `isSuperseded`
- * says that the job was taken from this worker, and that another is running a copy of it.
+ * Returns the part of a report that the run should record, or null if there is none. If the run no longer waits for the
+ * job, only a success is recorded, as a late result.
+ *
+ * `isSuperseded` says that this worker was presumed lost, and that another is now running a copy of the job.
  */
 export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
   const { jobId, outcome } = report
@@ -140,7 +145,8 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   if (isCurrentJob(run, jobId) && isUsable) return report
   if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
   if (outcome.type !== 'completed') return null
-  // A job that was never reassigned has had one handler, so this repeats the report that completed it.
+  // This very job has completed the step. It was never given to a second worker, or the step would be `isUncertain`. So
+  // the report cannot be a second success. It only repeats the first.
   if (node.jobNumber === jobId.jobNumber && node.status === 'completed' && !node.isUncertain) return null
   return {
     ...report,
@@ -214,7 +220,8 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
       if (sizeError === null) {
         // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
         const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
-        // Only an uncertain step can get a second success, so only it needs the id to tell that from a repeated report.
+        // `resultId` tells a second success from a repeated report of the first. Only an uncertain step, which has had
+        // an attempt without a known outcome, can succeed twice. So other steps do not store the id.
         return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
       }
       const error = `${sizeError.code}: ${sizeError.message}`

@@ -54,13 +54,19 @@ export function recordTurns(
   return refusal
 }
 
-/** Writes the row for entries that the state already counts. */
+/**
+ * Writes new entries to the journal, as one row. Call it after emitting their events. Those have already added the
+ * entries to `run.function.entries`, so the row begins that many entries before the end.
+ */
 export function appendEntries(ctx: RunContext, run: FunctionRun, entries: readonly JournalEntry[]): void {
   const key = journalKeys.entries(journalOf(ctx, run), run.function.entries - entries.length)
   HandlerContext.senderOf(ctx).write({ key, value: encode(entries) })
 }
 
-/** Returns the part of a turn that a replay compares, or needs to answer `ctx.patched`. */
+/**
+ * Returns what the journal stores of a turn, apart from its outcome. A replay compares that with what the function does
+ * now, to detect changed code. It also answers `ctx.patched` from `patches`.
+ */
 export function journalTurnOf(
   at: number,
   { steps, patches, cancels, closes, rejects, ending }: TurnActions,
@@ -83,8 +89,11 @@ export function journalTurnOf(
 }
 
 /**
- * Whether the outcome that a turn has received is the one that the run has. The first turn has no `node`. An *early*
- * turn has used the result of an inline step before its commit, and is valid only if the run has accepted that result.
+ * Whether the run agrees with the outcome that a turn has received. The first turn receives none, and has no `node`.
+ *
+ * A worker does not wait for the run to commit the result of an inline step. It gives the result to the function at
+ * once, in an *early* turn, and reports both together. That turn is valid only if the run has accepted the result, in
+ * which case the step is in `completed`.
  */
 function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, completed: ReadonlySet<number>): boolean {
   if (node === undefined) return needsFirstTurn(run.function)

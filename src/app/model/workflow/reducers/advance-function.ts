@@ -43,8 +43,9 @@ const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
 /** A function that goes on catching its cancellation is given up after this many steps. */
 export const REFUSALS_MAX = 1_000
 /**
- * Further inline steps and transactions of a run stay pending. Each reply to the function's job lists the running
- * ones, and one commit must be able to delete the rows of all transactions.
+ * A run has at most this many active inline steps, and as many active transactions. Further ones stay pending. There
+ * are two reasons. Each reply to the function's job lists all running inline steps. And one commit must be able to
+ * delete the rows of all active transactions.
  */
 const ACTIVE_INLINE_MAX = 100
 
@@ -96,9 +97,9 @@ export function closeFunction(run: FunctionRun, at: number): void {
 }
 
 /**
- * Whether a closed round must still wait for steps. After a return, it need not wait for children that run by
- * themselves, because a completed run keeps track of them. Before a new round it must, because that round would forget
- * them.
+ * Whether a closed round must still wait for steps. Children that run by themselves are a special case. If the function
+ * has returned, the run completes without them, and still keeps track of them. If it continues as new, the run must
+ * wait for them, because the next round would forget them.
  */
 export function hasRemainingSteps(run: FunctionRun): boolean {
   const index = indexOf(run)
@@ -128,9 +129,11 @@ function advanceSteps(run: FunctionRun, at: number): void {
 }
 
 /**
- * Whether a function that has ended gives up this handler or wait. If it continues as new, the input of the next round
- * is decided, so whatever this round made of a further signal would be lost. The signal stays in the inbox for the next
- * round instead.
+ * Whether a function that has ended gives up this step. It always gives up a handler.
+ *
+ * It gives up a wait for a signal only if it continues as new. The input of the next round is decided by then, so
+ * whatever this round did with a further signal would be lost. The signal stays in the inbox for the next round
+ * instead.
  */
 function stopsListening({ spec, cancelReason }: NodeState, { willContinue }: { willContinue: boolean }): boolean {
   if (spec.type !== 'signal') return spec.type === 'handler'
@@ -146,13 +149,18 @@ function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions'
   }
 }
 
-/** An inline step must not hold or request permits while its function cannot run it, or it would block other runs. */
+/**
+ * Puts the inline steps that have a concurrency or rate limit back to 'pending', which releases their permits. It is
+ * called while the function cannot run, for example because no host has its code. These steps cannot run either then,
+ * and their permits would only block other runs.
+ */
 function holdBackLimitedSteps(run: FunctionRun, at: number): void {
   const index = indexOf(run)
   for (const node of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
     if (node.spec.type !== 'step' || node.spec.limits === undefined) continue
-    // This attempt has not begun, so it must not count toward a rate. A job that ends in order reports every attempt
-    // that it has started, and `loseJob` has already taken the attempts of a lost job out of 'running'.
+    // A step that is still 'running' here has not really begun, so it must not count toward a rate. If the last job
+    // ended normally, it has reported every attempt that it started. If it was lost, `loseJob` has already taken its
+    // attempts out of 'running'.
     if (node.status === 'running') setMayHaveStarted(run, node.number, false)
     setStatus(node, 'pending', at)
   }

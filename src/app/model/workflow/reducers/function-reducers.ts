@@ -57,8 +57,10 @@ export const functionReducers = {
   /** The function has taken a turn. */
   resumed: reducer(applyTurn),
   /**
-   * The function has not caught the failure of a step, which now waits for a repair. `isWithdrawn` says that the turn
-   * which delivered the failure was already in the journal, which gets one more entry to take that turn back.
+   * The function has not caught the failure of a step, which now waits for a repair.
+   *
+   * `isWithdrawn` is set if the turn that delivered the failure was already in the journal. The journal then gets one
+   * more entry, which takes that turn back. After the repair, the function receives the step's new outcome instead.
    */
   uncaught: reducer((run, { at, node, isWithdrawn }: { at: number; node: number; isWithdrawn?: true }) => {
     const state = run.function
@@ -122,7 +124,10 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'n
   }
 }
 
-/** The next round starts. Step numbers keep rising, because late reports of earlier steps contain them. */
+/**
+ * Starts the next round. Step numbers do not start over. Otherwise a late report about step 3 of the last round would
+ * be taken for one about the new step 3.
+ */
 function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE

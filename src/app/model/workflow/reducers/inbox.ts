@@ -86,8 +86,10 @@ export function nextMatch(run: FunctionRun): Match | undefined {
 }
 
 /**
- * Returns the steps whose outcomes the function may receive now, in order. Work that ended after the next signal came
- * is left out, because further signals may have come before its end too.
+ * Returns the steps whose outcomes the function may receive now, in order. If a signal is ready, the list ends with it.
+ *
+ * Suppose that signals A and B came, and then a task ended. Only A is matched so far. If the task's outcome were
+ * delivered right after A, it would overtake B. So it is left out until the earlier signals are delivered.
  */
 export function deliverableSteps(run: FunctionRun): readonly number[] {
   const { ready } = run.function
@@ -115,8 +117,9 @@ function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
 }
 
 /**
- * Whether the outcome of a step is delivered before a signal. Work goes by the time of its end. Waits go first, because
- * `advanceInbox` has ordered them already, and so do the outcomes that a restart delivers again.
+ * Whether the outcome of a step is delivered before a signal. A step that does work goes first if it ended before the
+ * signal came. A wait always goes first, because `advanceInbox` has already put the waits in order. So does an outcome
+ * that a restart delivers again, which has `outcomeEntry`.
  */
 function precedes(node: NodeState, signal: QueuedSignal): boolean {
   return node.kind === 'wait' || node.outcomeEntry !== undefined || node.updatedAt < signal.at

@@ -88,7 +88,8 @@ export const reducers = {
       input,
       fairnessKey,
       cause: e.cause,
-      // This time identifies the run, so it must differ even if its predecessor started in the same millisecond.
+      // `startedAt` tells this run from earlier ones with the same id. So it must be later than theirs, even if the
+      // last one started in the same millisecond.
       startedAt: state.predecessor === undefined ? at : Math.max(at, state.predecessor.startedAt + 1),
       ...(state.predecessor?.hasOutput && { hasOutput: 'inherited' }),
       bytes,
@@ -195,7 +196,10 @@ function stepReducers<Table extends Record<string, Transition>>(table: Table) {
   }
 }
 
-/** Makes the reducer of an event that has no consequences for any step. */
+/**
+ * Makes the reducer of an event that only changes the fields of one step. No step can start or end because of it, so
+ * the run is not advanced.
+ */
 function bookkeeping<E extends { node: number }>(change: (node: NodeState, event: E) => void) {
   return (state: RunEntityState, event: E): void => {
     const node = nodeAt(startedRun(state), event.node)
@@ -211,7 +215,8 @@ function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
     if (node.status === 'retrying') startAction(run, node, at)
     return
   }
-  // A signal that has a value was sent with a delay, and has not timed out.
+  // A signal can be sent for a later time. Its wait then has the value already, and this timer is its arrival, not a
+  // timeout.
   if (holdsValue(node)) return
   // A function's wait is only marked here. inbox.ts ends it once the signals that came earlier are delivered.
   if (run.function !== undefined) node.expiredAt = dueAt

@@ -22,7 +22,8 @@ export const REMEMBERED_KEYS_MAX = 1_000
 /** The limits on the delivered steps that stay in the state because something may still happen to them. */
 const RETAINED_MAX = { steps: 100, bytes: 64 * 1024 }
 /**
- * The state keeps this many closed waits. The journal has no outcome for them, so `run.graph()` finds them only here.
+ * The state keeps this many closed waits, so that `run.graph()` can show them. It reads other past steps from their
+ * outcomes in the journal, but a closed wait has no outcome there.
  */
 const CLOSED_WAITS_MAX = 20
 /** A stopping run refuses new steps, and warns of this many by name. */
@@ -57,8 +58,8 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
 }
 
 /**
- * Counts the turn, and forgets the function's earlier failures. Only failures in a row count toward its attempts, or a
- * run that lasts for months would add up unrelated ones.
+ * Counts the turn, and forgets the function's earlier failures. Only failures in a row count toward its limit of
+ * attempts. Otherwise a run that lasts for months would use them up with unrelated failures.
  */
 function noteProgress(run: FunctionRun): void {
   const functionNode = functionNodeOf(run)
@@ -71,9 +72,12 @@ function noteProgress(run: FunctionRun): void {
 }
 
 /**
- * Records that the function has received a step's outcome. The step then leaves the state, except in two cases. If the
- * function turns out not to catch its failure, this turn is withdrawn and the step waits for a repair. And if an
- * attempt was lost, it may still report a result.
+ * Records that the function has received a step's outcome. The step then normally leaves the state. It stays for a
+ * while in two cases:
+ *
+ * - It has failed, and the function may turn out not to catch that. This turn is then taken back, and the step waits
+ *   for a repair.
+ * - One of its attempts was lost (`isUncertain`), and may still report a result.
  */
 function deliver(run: FunctionRun, node: NodeState, { askedForNothing }: { askedForNothing: boolean }): void {
   const { signals } = run.function
@@ -108,6 +112,7 @@ function addSteps(
   const first = state.nextNumber
   for (const { name, spec, bytes, cause, isRefused } of steps) {
     const number = state.nextNumber++
+    // In a turn, `compensates` is an index into `steps`. In the state, it is the number of a node.
     const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
     const node = newNode(stored, { name, number, at })
     node.asked = { at, after, bytes }
@@ -150,7 +155,8 @@ function publish(state: FunctionState, { name, value, bytes }: PublishedValue): 
 }
 
 /**
- * If the function has ended, in this turn or before, begins its cleanup, and closes it once it needs no further turns.
+ * Begins the function's cleanup if it has ended in this turn. A function that has ended may need further turns, for
+ * example to finish its handlers (`isCleaningUp`). Once it needs none, it is closed.
  */
 function applyEnding(run: FunctionRun, { at, ending, isCleaningUp }: TurnEvent): void {
   const state = run.function

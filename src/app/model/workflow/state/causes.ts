@@ -16,7 +16,10 @@ import { digest, hashOfHeldValue } from './digest.js'
 import type { ActionNode, ChildrenNode, NodeState } from './node.js'
 import { functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
 
-/** Many steps can take one large value, and a map has many items, so each is hashed once. */
+/**
+ * Caches, so that nothing is hashed twice. Many steps can take the same large value, and each item of a map needs the
+ * hashes of the whole list.
+ */
 const valueHashes = new WeakMap<NodeState, { readonly value: unknown; readonly hash: string }>()
 const occurrencesByList = new WeakMap<readonly unknown[], readonly number[]>()
 
@@ -56,9 +59,10 @@ export function runCauseOf(sender: Sender, { predecessor }: RunEntityState, star
   const { salt, erasedRuns } = causeSeedOf(sender)
   const input = hashOfHeldValue(start.input)
   if (start.inheritedCause !== undefined) return digest(start.inheritedCause, input)
-  // A chosen id can be used again, after its run was erased or replaced, and the new run must get new keys. So the
-  // cause includes how often the id was erased, and how often a run with this input was replaced. The generated id of a
-  // child or of a scheduled run is used only once.
+  // An id that a user has chosen can be used again, after its run was erased or replaced. The new run must get new
+  // keys. So the cause includes two counts: how often a run with this id was erased, and how often one with this id and
+  // input was replaced. A child or a scheduled run with a generated id needs neither, because that id is used only
+  // once.
   const uses = isReusableId(key.id)
     ? [ordinalOf(erasedRuns, key.id), ordinalOf(predecessor?.inputs ?? NO_USES, input)]
     : []
@@ -103,13 +107,15 @@ function idempotencyKeyOf(run: RunState, { cause, execution }: ActionNode): stri
 /** Returns what the child that is about to start for an item inherits. The child adds its input. */
 export function childCauseOf(run: RunState, node: ChildrenNode, item: number): string {
   const { spec, children, execution } = node
-  // An item's first attempt does not depend on how often the map was retried for other items.
+  // `jobNumber` rises with each retry of the map. An item that starts for the first time uses 1 instead, so that its
+  // cause does not depend on how often other items have failed.
   const attempt = item < children.next ? node.jobNumber : 1
   if (spec.type !== 'map' || spec.compensates !== undefined || children.isOverridden)
     return digest('child', run.cause, node.cause, execution, attempt, item)
-  // The list of a map may come from a query, which after a restore may return other items, or another order. So an item
-  // is identified by its value, which the child adds, and by how many equal items precede it. Only a list that is
-  // stored apart, and so cannot be read here, goes by the index.
+  // The list of a map may come from a query. After a restore, that query may return other items, or another order. So
+  // an item is identified by its value, which the child adds, and not by its index. Equal items are told apart by how
+  // many of them come before: `[a, b, a]` gives the positions 0, 0 and 1. The index is used only if the list is stored
+  // outside the run, and so cannot be read here.
   const list = inputValue(run, spec.inputs[0]!)
   const position = Array.isArray(list) ? occurrencesIn(list)[item] : `index ${item}`
   return digest('item', roundCauseOf(run), node.name, execution, attempt, position)
@@ -139,7 +145,7 @@ function hashOfInput(run: RunState, input: NodeInput): string {
   return hash
 }
 
-/** Must be called when a value moves to the bucket, or it would stay in memory. */
+/** Must be called when a node's value is moved out of the run's state. Otherwise the cache would keep it in memory. */
 export function forgetValueHash(node: NodeState): void {
   valueHashes.delete(node)
 }

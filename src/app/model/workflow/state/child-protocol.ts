@@ -2,15 +2,17 @@
  * The messages between a child run and its parent, which can be any entity (decision 0063).
  *
  * The parent sends `startChild`, and possibly `cancel` or `terminate`. The commit that finishes the child sends the
- * command `childEnded` to the parent. That message is repeated if its outcome is unknown, so the parent
- * must ignore it unless `ctx.caller` names a child that it is waiting for.
+ * command `childEnded` to the parent. If the child cannot tell whether that message has arrived, it sends it again. So
+ * the parent may get it twice, and must ignore it unless `ctx.caller` names a child that it is still waiting for.
  *
- * If a task succeeds too late in a child or below it, the child sends `childSucceededLate`, whether or not
- * it has ended.
+ * A task of the child, or of one of its descendants, may succeed when its result can no longer be used, for example
+ * after a timeout. The child then sends `childSucceededLate`, even if it has ended, because the effect may need
+ * undoing.
  *
- * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck`
- * with a `StuckReport` or null. Messages arrive in order, and one whose outcome is unknown is replaced by a new report,
- * so the last to arrive is true. The parent may send `retryForParent`, which the child always answers with a report.
+ * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck` with a
+ * `StuckReport` or null. Messages arrive in order. If a report may have been lost, the child sends its current
+ * condition, and not the old report. So the parent can trust the last report that it has received. The parent may send
+ * `retryForParent`, which the child always answers with a report.
  *
  * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
@@ -94,7 +96,10 @@ export interface ChildOptions {
   readonly inheritedCause?: string | undefined
   /** The versions of the code that the child must be built with. Without this, it uses the newest code. */
   readonly pins?: VersionPins
-  /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
+  /**
+   * Set if this child repeats a failed one whose effects were not undone. It gets the same idempotency keys, so that
+   * other systems can recognize the repeated calls.
+   */
   readonly keyOrigin?: KeyOrigin | undefined
   readonly priority?: Priority
   readonly owner?: string

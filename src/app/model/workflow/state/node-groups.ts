@@ -51,7 +51,10 @@ export const ACTION_GROUPS = {
   withFailure: (node) => node.failure !== undefined,
   /** The steps whose whole failure has yet to be moved to a row of the journal. */
   withFailureToSpill: (node) => typeof node.wholeFailure === 'object',
-  /** The compensations that have not ended, or must be reopened because their step has succeeded late. */
+  /**
+   * The compensations that have not ended. It also has those that must be reopened, because the step that they undo has
+   * succeeded after they were started or skipped.
+   */
   openCompensations: (node) =>
     node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
   compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
@@ -66,7 +69,10 @@ export const ACTION_GROUPS = {
   maySend,
   /** The maps that have all their results, and complete once the last of those are stored outside the run. */
   awaitingLastPage: awaitsLastPage,
-  /** The delivered steps that stay in the state only because something may still happen to them. */
+  /**
+   * The delivered steps that stay in the state only because something may still happen to them. For example, a lost
+   * attempt may still report a result, or a failure may turn out to be uncaught and need a repair.
+   */
   retained: (node) => node.delivery === 'delivered' && !node.isCompensated && isSettled(node),
 } satisfies Record<string, (node: ActionNode) => boolean>
 
@@ -80,12 +86,16 @@ export const WORKER_GROUPS = {
   awaitingResolution: awaitsResolution,
   /** The transaction steps whose rows must be written or deleted. See effects/intents.ts. */
   withStaleIntent: (node) => node.kind === 'transaction' && node.intent !== requiredIntentOf(node),
-  /** The steps that have written output, and have since started again or been reset by a restart. */
+  /**
+   * The steps whose output (from `ctx.write`) is out of date, because they have since started again or been restarted.
+   */
   withStaleOutput: ({ writer, jobNumber, status, startedAt }) =>
     writer !== undefined && (writer.jobNumber !== jobNumber || status === 'pending' || startedAt === undefined),
 } satisfies Record<string, (node: WorkerNode) => boolean>
 
-/** A measure that is true or false counts nodes. */
+/**
+ * Each function gives the amount that one node adds to a total. True counts as 1, so such a total is a number of nodes.
+ */
 export const TOTALS = {
   nodes: () => 1,
   bytes: (node) => heldBytesOf(node) + (node.asked?.bytes ?? 0),
@@ -93,9 +103,12 @@ export const TOTALS = {
   runningTasks: isRunningTask,
   /** The steps that have not ended. That includes a function's own node, but no compensation. */
   unsettled: (node) => isForwardStep(node) && !isSettled(node),
-  /** A graph completes without the signals that nothing needs. */
+  /**
+   * The signals of a graph that have not come, and whose timeout would not fail the run. The graph completes without
+   * them if no step needs them.
+   */
   optionalSignals: ({ status, spec }) => status === 'pending' && spec.type === 'signal' && spec.onTimeout !== 'fail',
-  /** A function's run completes without the children that need nothing more from it. */
+  /** The running children that need nothing more from their parent. A function's run can complete without them. */
   independentChildren: isIndependentChild,
   begunCompensations: (node) => node.spec.compensates !== undefined && isActionNode(node) && !isUntouched(node),
   activeTransactions: (node) =>

@@ -50,8 +50,8 @@ interface Entry {
 }
 
 /**
- * Attaches an index to each run's `nodes`. It is process-wide, because a workflow's reducers may come from another copy
- * of this package than its host.
+ * Attaches an index to each run's `nodes`. A process can load this package twice, so that a workflow's reducers come
+ * from one copy and the host from another. Both must find the same index, so the table is process-wide.
  */
 const indexes = processWide('nodeIndexes', createObjectTags<NodeIndex>())
 
@@ -126,8 +126,8 @@ export class NodeIndex {
   /** Yields the nodes that have changed, or whose inputs have, in the order of their numbers. The caller may change them. */
   *agenda(): Generator<NodeState> {
     for (let node = this.#nextOnAgenda(); node !== undefined; node = this.#nextOnAgenda()) {
-      // The caller deals with the node completely, so its changes make the entry stale, but must not keep the node on
-      // the agenda.
+      // The caller may change the node, which puts it on the agenda again. But the caller has dealt with those changes
+      // too. So afterwards the node is taken off the agenda, and only its entry is marked as stale.
       yield node
       this.#stale.add(node)
       this.#agenda.delete(node)
@@ -189,7 +189,7 @@ export class NodeIndex {
   }
 
   #nextOnAgenda(): NodeState | undefined {
-    // Only an edge can put a further node on the agenda.
+    // `#refresh` puts a node on the agenda when its inputs have ended. A run without edges can skip that.
     if (this.#dependents.length > 0) this.#refresh()
     return this.#agenda.items[0]
   }
@@ -229,7 +229,10 @@ export class NodeIndex {
     else this.#openTasks.set(node.spec.target, count)
   }
 
-  /** A node can start once all its inputs have ended, but may be skipped as soon as one has ended without a value. */
+  /**
+   * Called when `source` has ended, or has been reset. It puts a node that takes `source` as an input on the agenda in
+   * two cases. If all its inputs have ended, it can start. If `source` has no value, it may have to be skipped at once.
+   */
   #tellDependents(source: Entry): void {
     for (const dependent of this.dependentsOf(source.node)) {
       const missing = this.#countMissing(dependent, source.isSettled ? -1 : 1)

@@ -30,7 +30,10 @@ export type WorkerNode = JobNode | TransactionNode
 /** The number of the node that runs a workflow function. It is a task that adds the other nodes. */
 export const FUNCTION_NODE = 0
 
-/** What a node without a value has. A value that is `undefined` has a size, and so differs from this. */
+/**
+ * The `value` and `bytes` of a node that has no value. A step that has returned `undefined` does have a value. Its
+ * `bytes` is above 0, which tells the two cases apart.
+ */
 export const NO_VALUE = { value: undefined, bytes: 0 }
 
 interface BaseNode extends FunctionStep {
@@ -52,7 +55,10 @@ interface BaseNode extends FunctionStep {
 
 /** What a step of any kind has if a workflow function has asked for it. */
 interface FunctionStep {
-  /** `after` is the step whose outcome the function had just received. `bytes` is the encoded size of the spec. */
+  /**
+   * When the function asked for the step. `after` names the step whose outcome the function had just received, and is
+   * null in the first turn. `bytes` is the encoded size of the spec, which includes the arguments.
+   */
   asked?: { readonly at: number; readonly after: string | null; readonly bytes: number }
   /**
    * Once the step has ended, its outcome is `ready` for a turn, and then `delivered`. A failure that the function does
@@ -82,15 +88,19 @@ interface BaseAction extends BaseNode {
   error: string | null
   failure?: TaskFailure
   /**
-   * What a function receives if `failure` is truncated. The commit's effects move it to a row of the journal, and leave
-   * 'spilled' here.
+   * Set if `failure` had to be truncated. It is the whole failure, which a workflow function receives. The same commit
+   * moves it to a row of the journal, and leaves 'spilled' here.
    */
   wholeFailure?: TaskFailure | 'spilled'
   /** Some attempt has ended without a result, and may have had an effect nevertheless. */
   isUncertain?: true
   /** The work has succeeded, but its result could not be stored. A retry would repeat the effect. */
   isResultLost?: true
-  /** A handler has succeeded, here or in a child, but its result was not used. Its effect may be a second one. */
+  /**
+   * The step has a *late result*: a handler has succeeded, here or in a child, but the run could not use its result.
+   * For example, an attempt timed out, its retry succeeded, and then the first attempt succeeded too. So the effect may
+   * have happened twice.
+   */
   hasLateResult?: true
   /** Identifies the last few results that were reported, once the step may have had more than one. */
   resultIds?: string[]
@@ -98,7 +108,10 @@ interface BaseAction extends BaseNode {
   isCompensated?: true
   /** This compensation is stuck because only an operator can find out whether there is anything to undo. */
   awaitsDecision?: true
-  /** The step that this compensation undoes had a late result when the compensation had already been decided. */
+  /**
+   * This compensation had already been started or skipped when the step that it undoes got a late result. For example,
+   * the refund found nothing to refund, and then the charge went through. So it has to be decided again.
+   */
   missedLateResult?: true
 }
 
@@ -158,8 +171,9 @@ export interface SizedValue {
 }
 
 /**
- * The call of a handler whose chunks are a step's output. `serial` identifies the call on its host, and `revision`
- * identifies the commit that has made it the writer.
+ * A step's *output* is what its handler passes to `ctx.write`. The handler may be called several times, and this names
+ * the call whose output counts. `serial` identifies the call on its host. `revision` is the commit that has made it the
+ * writer.
  */
 export interface OutputWriter {
   readonly host: string
@@ -196,13 +210,16 @@ export interface Children {
   readonly failed: Child[]
   /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
   uncertain?: number[]
-  /** For those items, the child whose idempotency keys a retry takes over. */
+  /**
+   * For an `uncertain` item, the failed child whose idempotency keys a retry takes over. Other systems can then
+   * deduplicate.
+   */
   keyOrigins?: (readonly [item: number, origin: KeyOrigin])[]
   /** An operator has changed the list after the first item had started. */
   isOverridden?: true
   /** Describes the effects of a failed child that a retry would repeat. Such a retry must be forced. */
   repeatedByRetry?: string
-  /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
+  /** Only for a map that compensates another map: the `uncertain` items of that other map. They are undone last. */
   deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
   toStop: Child[]
@@ -211,7 +228,10 @@ export interface Children {
   /** The open children that have yet to be told of an operator's retry. */
   toRetry?: Child[]
   lastCompleted?: Child
-  /** Why the last child could not start with the required versions, and since when that has been so. */
+  /**
+   * A child must use the versions of the code that its run started with. If no host has them, its start is *refused*.
+   * This has the last such error, and the time at which the refusals began.
+   */
   refusal?: { readonly error: string; readonly since: number }
   /** An operator has allowed the children to use other versions than those that the run started with. */
   isUnpinned?: true

@@ -17,7 +17,10 @@ export function watchNode(node: NodeState, listener: { onChange(node: NodeState)
   listeners.add(node, listener)
 }
 
-/** Tells the run's `NodeIndex` that a node has changed. `setStatus` does that, and so does each event for its own node. */
+/**
+ * Tells the run's `NodeIndex` that a node has changed. Call it after changing a node's fields directly. `setStatus`
+ * calls it, and so does the reducer of an event for the node that the event names.
+ */
 export function touch(node: NodeState): void {
   listeners.get(node)?.onChange(node)
 }
@@ -93,7 +96,7 @@ export function isInDoubt(node: NodeState | undefined): boolean {
   return node?.kind === 'transaction' && node.isInDoubt
 }
 
-/** Whether the attempt of a transaction step has ended, and the owner has yet to find out if it has committed. */
+/** Whether the attempt of a transaction step has ended, and the run has yet to find out whether it has committed. */
 export function awaitsResolution(node: NodeState): boolean {
   return isInDoubt(node) && node.status !== 'running'
 }
@@ -138,7 +141,10 @@ export function retryWarningOf(node: NodeState): string | undefined {
   return repeated && `retrying ${node.name} would repeat ${repeated}, which may have taken effect and was not undone`
 }
 
-/** Whether a map has all its results, and completes once those that the run still holds are stored with the others. */
+/**
+ * A map whose results are too large for the run stores them outside it, in groups called *pages*. Returns whether such
+ * a map has all its results, and only waits for the last of them to be written to a page.
+ */
 export function awaitsLastPage(node: NodeState): boolean {
   const children = childrenOf(node)
   if (node.status !== 'running' || children?.largeBytes === undefined) return false

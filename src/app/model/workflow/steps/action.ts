@@ -64,8 +64,9 @@ export const actionEvents = {
     node.dueAt = e.dueAt
     if (runsOnWorker(node)) {
       if (e.isDeferral) node.deferrals++
-      // A task that has killed its host is retried as a *suspect*, of which a worker starts one at a time. Otherwise
-      // its next kills would be blamed on whichever suspect runs beside it.
+      // A task that has killed its host is retried as a *suspect*: a job that may be causing crashes. A worker at first
+      // runs only one suspect at a time. If this task ran as an ordinary job and killed the host again, the crash would
+      // be blamed on the suspect that happened to be running there.
       node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     }
     if (e.isResultLost) node.isResultLost = true
@@ -93,7 +94,8 @@ export const actionEvents = {
    */
   delivered(node: ActionNode, _: NodeEvent): void {
     node.hasNoWorker = false
-    // A set `dueAt` means that another item of the map has just been refused, and that refusal must stay.
+    // A refusal sets `dueAt`, the time of the next try. If it is set, another item of the map has been refused since
+    // this one was sent, so the step stays refused.
     if (node.kind === 'children' && node.dueAt === null) delete node.children.refusal
   },
   /** With `inChildren`, the step keeps running, and its stuck children are retried. */
@@ -151,7 +153,10 @@ function hasLeftRun(run: RunState, node: NodeState): boolean {
   return node.kind !== 'command' || node.isSent
 }
 
-/** A worker repeats its report if the reply is lost. With the id, that repeat is not mistaken for a second success. */
+/**
+ * Remembers the id of a result. A worker repeats its report if the reply is lost. The id shows that this is the same
+ * result, and not a second success.
+ */
 export function rememberResult(node: ActionNode, { resultId }: AttemptInfo): void {
   if (resultId !== undefined) node.resultIds = [...(node.resultIds ?? []), resultId].slice(-RESULT_IDS_MAX)
 }

@@ -29,7 +29,10 @@ import { actionAt, asKind, inputValue, inputValues, isStopping, nodeAt, type Run
 import { awaitsLastPage, setStatus, touch } from '../state/status.js'
 import { awaitDecision, recordError } from './errors.js'
 
-/** The lengths of the hashes in a child's id. A collision cannot mix up results, because a child rejects a second parent. */
+/**
+ * The lengths of the hashes in a child's id. Two parents could generate the same id by chance. That cannot mix up their
+ * results, because the child rejects the start from the second parent.
+ */
 const ID_LENGTHS = { parent: 12, step: 16 }
 
 /** A result that has been checked against the run's size limit. */
@@ -145,8 +148,8 @@ export function forgetStuck(children: Children, matches: (item: number) => boole
 }
 
 /**
- * Remembers the first child of an item that has left effects behind. Later children of the item reuse its idempotency
- * keys.
+ * Call this when the child of an item has failed and left effects behind. Only the first such child is remembered.
+ * Every retry of the item takes over its idempotency keys, so that other systems can recognize the repeated calls.
  */
 export function keepKeyOrigin(children: Children, item: number, origin: KeyOrigin): void {
   children.keyOrigins ??= []
@@ -194,8 +197,9 @@ export function advanceChildren(run: RunState, node: ChildrenNode, at: number): 
     node.failures++
     setStatus(node, 'stuck', at)
   } else if (isExhausted && deferred?.length) {
-    // A compensating map has come to the items whose outcome is unknown. It queues them like failed ones, which it
-    // starts at once if `onUnknown` says so, and otherwise after an operator's retry.
+    // A compensating map has undone all the completed items. Only the deferred ones are left, whose effect is unknown.
+    // They are put into `failed`, the queue of the items to start again. With `onUnknown: 'run'` they start at once.
+    // Otherwise the step waits for an operator's retry.
     if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
     for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
   } else if (isExhausted) {
@@ -241,7 +245,10 @@ function itemsOf(run: RunState, { spec }: ChildrenNode): unknown {
   return inputValue(run, inputs[0]!)
 }
 
-/** A compensating map passes over the items that did not complete: they have undone themselves, or are deferred. */
+/**
+ * Makes a compensating map skip the items that have failed in the map that it undoes. Such an item has either undone
+ * its own work, or is in `deferred` and is dealt with at the end.
+ */
 function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): void {
   if (spec.type !== 'map' || spec.compensates === undefined) return
   const { failed } = asKind('children', run.nodes[spec.compensates]).children
@@ -249,8 +256,9 @@ function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): 
 }
 
 export function countCompleted({ children, dueAt }: ChildrenNode, item: number): void {
-  // A completed child shows that starts are no longer refused, even if its outcome has overtaken the reply to its
-  // start. But if `dueAt` is set, another item has been refused since.
+  // A *refusal* records that a child could not start, because no host had the required versions of the code. A
+  // completed child shows that this is over, even if the reply to its start has not arrived yet. But if `dueAt` is set,
+  // another item has been refused since, and the refusal stays.
   if (dueAt === null) delete children.refusal
   children.lastCompleted = closeChild(children, item)
   children.completed++

@@ -24,7 +24,8 @@ export function outcomeOf(node: ActionNode): StepOutcome<unknown> {
   // An operator who completes a rejected command or a failed transaction may have applied it by hand, or waived it.
   if (spec.type === 'command' && status === 'completed' && node.failures > 0) return { status: 'unknown' }
   if (spec.isTransaction && status === 'completed' && node.isUncertain) return { status: 'unknown' }
-  // The work of a step can succeed without leaving a value in the run.
+  // A step can have done its work without being 'completed'. For example, a command or a child has succeeded, but its
+  // result was too large to store.
   const hasSucceeded =
     spec.type === 'child' ? Boolean(children?.completed) : spec.type === 'command' && node.isResultLost
   if (status === 'completed' || hasSucceeded) return { status: 'completed', value }
@@ -61,8 +62,11 @@ export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait'
 }
 
 /**
- * Marks a step whose handler has succeeded too late, and the compensations that may have come before its effect.
- * Returns whether there are any. If the handler ran in a child, `item` is the child's item.
+ * Records that a step has a late result. Its compensation may already have been started or skipped, and so may have
+ * missed the effect. For example, a refund finds nothing to refund, and then the charge that had timed out goes
+ * through. Such a compensation is marked with `missedLateResult`, so that it is decided again.
+ *
+ * Returns whether any was marked. If the handler ran in a child, `item` is the child's item.
  */
 export function noteLateResult(run: RunState, step: number, item?: number): boolean {
   actionAt(run, step).isUncertain = true
@@ -77,7 +81,11 @@ export function noteLateResult(run: RunState, step: number, item?: number): bool
   return overtaken.length > 0
 }
 
-/** Whether a run's parent need not undo a late success of this step, because the run does, or the step undoes another. */
+/**
+ * Whether the run's parent can leave a late result of this step alone. That is so in two cases. The step is itself a
+ * compensation, which is never undone. Or this run is stopping or has stopped, and has its own compensation for the
+ * step.
+ */
 export function handlesLateResult(run: RunState, step: number): boolean {
   const node = nodeAt(run, step)
   if (node.spec.compensates !== undefined) return true
@@ -90,8 +98,9 @@ function isDecided({ status, startedAt }: ActionNode): boolean {
 }
 
 /**
- * Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. For
- * example, a charge and its refund take the same amount, and an operator overrides it after the charge.
+ * Checks an operator's override, which would give the node `source` this value. Returns a compensation that would then
+ * undo something other than what its step has done. For example, a charge and its refund take the same amount. If the
+ * amount is changed from 100 to 50 after the charge, the refund would return only half.
  */
 export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionNode | undefined {
   const before = nodeAt(run, source).value

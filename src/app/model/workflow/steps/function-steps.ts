@@ -66,7 +66,8 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
   if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.phase.name !== 'active')) delete node.delivery
   if (node.delivery !== undefined || isInDoubt(node)) return
   if (isActionNode(node)) settleFailure(run, node, at)
-  // A child that is stuck in its compensations can have no further effect, and must not hold back its parent's.
+  // A cancelled child that is stuck in its compensations can have no new effect. It counts as ended, so that the parent
+  // can go on to its own compensations.
   const hasEnded = isSettled(node) || (node.cancelReason !== undefined && isStuckUndoing(node))
   if (!hasEnded) return
   if (node.cancelReason === 'race') warnIfSucceeded(run, node)
@@ -79,8 +80,8 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
 
 /** Makes a failure final, so that the function receives it instead of waiting for a repair. */
 function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
-  // The step has succeeded, and only its result could not be stored. That must not land in a `catch`, so the step waits
-  // for a repair instead.
+  // The step has succeeded, and only its result could not be stored. If the function got an error, its `catch` block
+  // would assume that the work was not done. So the step waits for a repair instead.
   if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
   if (node.status === 'stuck') setStatus(node, 'failed', at)
   if (node.status === 'skipped') failSkipped(run, node, at)
@@ -141,7 +142,10 @@ export function warn({ function: { newWarnings } }: FunctionRun, message: string
   if (newWarnings.length < WARNINGS_MAX) newWarnings.push(message.slice(0, WARNING_LENGTH_MAX).toWellFormed())
 }
 
-/** Takes a step out of the state. A parent must still learn that it may have had an effect. */
+/**
+ * Takes a step out of the state. If it may have had an effect, `firstEffect` remembers that. Should the run fail later,
+ * it must tell its parent that it has left effects behind.
+ */
 export function removeStep(run: FunctionRun, node: NodeState): void {
   const hasRun = isActionNode(node) && node.startedAt !== undefined
   if (hasRun && (isInDoubt(node) || outcomeOf(node).status !== 'failed')) run.function.firstEffect ??= node.name

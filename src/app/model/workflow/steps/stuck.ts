@@ -21,7 +21,7 @@ import { childrenOf, isInDoubt, isOverdue, isRefused, isSafeToRetry, isSettled }
 import { problemOf } from '../state/step-problems.js'
 import { childId, forgetStuck } from './children.js'
 
-/** A run stores the causes of this many stuck children. Of the others it knows only that they are stuck. */
+/** A run stores the causes of this many stuck children. For any others, it stores only the repair and the phase. */
 const CAUSES_MAX = 16
 const ERROR_LENGTH_MAX = 500
 /** A run with several problems reports the one whose repair comes first here. */
@@ -44,7 +44,10 @@ export function openStatusOf(run: RunState): 'stuck' | 'running' {
   return indexOf(run).find('mayNeedRepair', (node) => repairOf(run, node) !== null) ? 'stuck' : 'running'
 }
 
-/** Whether a step waits only for children that are stuck in their compensations, and so can have no further effect. */
+/**
+ * Whether all the open children of a step are stuck in their compensations. Those children only undo their work from
+ * now on, so the step can have no new effect.
+ */
 export function isStuckUndoing(node: NodeState): boolean {
   const children = childrenOf(node)
   if (node.status !== 'running' || children?.stuck === undefined) return false
