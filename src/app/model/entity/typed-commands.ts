@@ -4,8 +4,9 @@
  * The arguments of a command travel, and are stored, as a list. Its definition gives each position a name and a type, so
  * that senders and handlers both work with named fields, and the compiler checks one against the other.
  *
- * @example
- * ```ts
+ * For example:
+ *
+ * ```
  * const commands = defineCommands({ skip: command<{ id: string; revision: number }>({ id: 0, revision: 1 }) })
  * commands.skip({ id: 'a', revision: 7 }) // { name: 'skip', args: ['a', 7] }
  * commands.skip.parse(['a', 7]) // { id: 'a', revision: 7 }
