@@ -25,6 +25,9 @@ const users = table('users', {
   indexes: { byEmail: { on: ['email'], unique: true } },
 })
 
+/** The run that the ticket acme:1 starts. */
+const SLA_ID = 'acme:1/sla~1'
+
 const logs: string[] = []
 const log = (...parts: unknown[]) => void logs.push(parts.filter((part) => typeof part === 'string').join())
 const GATEWAY = { http: '127.0.0.1:0', authenticate, logger: { debug: log, info: log, warn: log, error: log } }
@@ -41,6 +44,7 @@ beforeAll(async () => {
   })
   await users.migrate(cluster.db)
   const slaId = await app.entity(Ticket, 'acme:1').open()
+  expect(slaId).toBe(SLA_ID)
   await vi.waitFor(() => app.getRun(sla, slaId).query('due'), { timeout: 10_000 })
 })
 afterAll(async () => {
@@ -86,7 +90,7 @@ describe.each([{ signals: ['due'] }, { updates: ['due'] }, { published: ['due'] 
 
 it.each([
   ['the app', () => app.start(sla, undefined, { id: 'r1' }), 'r1', [403, 403, 403]],
-  ['an entity', () => undefined, 'acme%3A1', [403, 403, 403]],
+  ['an entity', () => undefined, encodeURIComponent(SLA_ID), [403, 403, 403]],
   ['the app for an owner', () => app.start(sla, undefined, { id: 'r2', owner: AGENT }), 'r2', [200, 403, 403]],
   [
     'the app under a forged id',

@@ -166,8 +166,8 @@ const SNIPPETS: ExposingApp[] = [
     file: 'docs/snippets/http/help-desk.ts',
     callers: { victim: 'acme:customer:ann', 'another user': 'acme:customer:bob', 'another tenant': 'ac:agent:eve' },
     async prepare(app) {
-      await app.entity('ticket', 'acme:1').open!()
-      return { ticket: 'acme:1', sla: 'acme:1' }
+      const sla = await app.entity('ticket', 'acme:1').open!()
+      return { ticket: 'acme:1', sla: String(sla) }
     },
     insiders: { 'ticket.call.answer': 'acme:agent:al' },
     open: [

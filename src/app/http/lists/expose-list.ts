@@ -78,7 +78,7 @@ export interface ExposeListOptions<
  * const Note = entity(
  *   'note',
  *   { initialState: () => ({ author: '' }), events: {}, indexes: { byAuthor: { on: ['author'] } } },
- *   { commands: {} },
+ *   { createdBy: ['write'], commands: { write() {} } },
  * )
  * exposeList(Note, 'byAuthor', { name: 'mine', prefix: ({ caller }) => [caller], authorize: ({ caller }) => caller !== null })
  * ```

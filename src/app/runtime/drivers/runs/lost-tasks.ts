@@ -68,17 +68,13 @@ export class LostTasks {
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
     for (const queued of tasks) {
       queued.holds--
-      // A task is requeued if all three conditions hold:
-      // 1. It needs a worker (`isWaiting`): it is still open, no worker has it, and nothing else holds it back.
-      // 2. It has not blocked its host. If it has, `failIfBlocked` records the failed attempt here, and returns true.
-      // 3. It is not in its queue already (`isQueued`). A cancelled task is passed on even then, because `requeue` ends
-      // it.
-      if (
-        isWaiting(queued) &&
-        !queued.source.failIfBlocked(queued, blocked) &&
-        (!queued.isQueued || queued.isCancelled)
-      )
-        this.#owner.requeue(queued)
+      // Skip a task that has ended, that a worker has taken, or that something else still holds back.
+      if (!isWaiting(queued)) continue
+      // If the task has blocked its host, this records the failed attempt.
+      const hasFailed = queued.source.failIfBlocked(queued, blocked)
+      if (hasFailed) continue
+      // A cancelled task is passed on even if it is in its queue already, because `requeue` ends it.
+      if (!queued.isQueued || queued.isCancelled) this.#owner.requeue(queued)
     }
   })
 }

@@ -36,8 +36,8 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
 /**
  * Computes an entity's state by replaying its events through the current reducers. `tail` is the end of its log.
  *
- * `after` is the revision that the operator has passed as `from`. The replay takes the state at that revision, and
- * applies the later events. If `after` is null, it takes the initial state, and applies all events.
+ * `requested` is the revision that the operator has passed as `from`. The replay takes the state at that revision, and
+ * applies the later events. If it is null, it takes the initial state, and applies all events.
  *
  * A *restore* is the exception. It replaces the state with an earlier one, and records no events from which a replay
  * could compute that. So if the entity was restored at revision 40, the replay starts there by default, and must not
@@ -46,15 +46,15 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
  * @throws HoldfastError `COMPACTED` if those commits are no longer kept, `COMMAND_FAILED` if a reducer fails, or
  * `INVALID_ARGUMENT`.
  */
-async function rebuildState(activation: Activation, tail: LogTail, after: number | null): Promise<unknown> {
+async function rebuildState(activation: Activation, tail: LogTail, requested: number | null): Promise<unknown> {
   const { shard, key, guard } = activation
   const { db } = shard.host.ports
   const createdRevision = tail.snapshot.createdRevision!
   const restoredAt = tail.snapshot.lastRestore?.revision ?? 0
   const lowest = Math.max(createdRevision, restoredAt)
-  // `from` is the revision whose state the replay starts with, or null for the initial state. `restoredAt === lowest`
-  // means that the entity has been restored since it was last created.
-  const from = after ?? (restoredAt === lowest ? restoredAt : null)
+  const isRestoredSinceCreation = restoredAt >= createdRevision
+  // The revision whose state the replay starts with, or null for the initial state.
+  const from = requested ?? (isRestoredSinceCreation ? restoredAt : null)
   if (from !== null && (from < lowest || from > tail.revision))
     throw invalidArgument('from', from, `a revision of ${entityName(key)} from ${lowest} to ${tail.revision}`)
   const start = from === null ? null : (await readTail(db, key, from)).tail
