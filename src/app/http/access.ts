@@ -15,9 +15,10 @@ import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
+import { isScopedId } from '../model/entity/incarnation.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
 import type { ExpectedRun, Visitor } from '../model/entity/visitor.js'
-import { startedByOther } from '../model/workflow/commands/owner.js'
+import { ANONYMOUS_OWNER, startedByOther } from '../model/workflow/commands/owner.js'
 import { runNotFound } from '../model/workflow/reducers/context.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
@@ -54,13 +55,11 @@ export interface AccessPolicy extends Pick<HttpHandlerOptions, 'authenticate'> {
 const FEED_BYTES_PER_CHARACTER = 16
 const CHANGED_INPUT = 'changed its input, which is only a copy; check the input, and refuse a wrong one'
 
-/** Each of these three completes the message "… is not authorized for …; ". */
+/** Each of these completes the message "… is not authorized for …; ". */
 const FOR_OPERATORS = 'only users of the cluster are, at a gateway with TLS; or use the CLI or the console'
 const UNOWNED_RUN = 'start the run with an owner, or pass sharedWith to expose()'
+const SCOPED_ID = 'ids of this form are for ctx.scopedId; choose one that does not end in ~ and a number'
 const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeId: ({ caller, id }) => id === caller'
-
-/** The owner of a run that an anonymous visitor has started. A run of the app's own code has the owner null instead. */
-const ANONYMOUS_OWNER = '(anonymous)'
 
 /**
  * How the run that a request concerns relates to its caller:
@@ -197,6 +196,8 @@ export class Access {
     // The host checks the owner too, but it would append its refusal to the log of that run.
     const owner = await this.shared.readRunOwner(this.#policy.type, id)
     if (owner !== undefined && owner !== this.runOwner) throw startedByOther(id)
+    // Scoped ids are predictable. A client that took `ann/sale-1~1` first, even Ann, would leave that sale without its run.
+    if (owner === undefined && isScopedId(id)) throw this.#denial(start, SCOPED_ID)
   }
 
   /** The owner of the runs that this caller starts. */

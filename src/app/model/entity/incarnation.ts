@@ -5,10 +5,16 @@
  * differ when a creation is repeated after a restore. The entity's log keeps the count, and hands it over to its shard's
  * `UseCounts` when it is purged. Both yield the same next incarnation, so it does not matter whether the purge comes first.
  */
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Incarnation, Snapshot, UseCounts } from './rows.js'
 import { NO_USES, usesOf, withUse } from './use-counts.js'
 
 type StoredIncarnations = Pick<Snapshot, 'incarnation' | 'latestIncarnation'>
+
+/** Whether an id has the form of those that `ctx.scopedId` returns. Entities that Holdfast 0.4 created have another. */
+export function isScopedId(id: string): boolean {
+  return id.includes('/') && /~\d+(\.\d+)?$/.test(id)
+}
 
 /** The incarnations of one id, as far as its log knows them. */
 export class Incarnations {
@@ -40,6 +46,15 @@ export class Incarnations {
 
   /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
   scopedId(name: string, { exists }: { readonly exists: boolean }): string {
+    // Otherwise the entity `a` with the name `b/c` would get the same id as the entity `a/b` with the name `c`.
+    if (name.includes('/')) throw invalidArgument('the name of the scoped id', name, 'a name without "/"')
+    // The start would be rejected only after the entity had committed its part.
+    if (this.#id.startsWith('$'))
+      throw invalidArgument(
+        'the id of an entity with scoped ids',
+        this.#id,
+        'one without the leading "$" of child runs',
+      )
     const incarnation = exists ? this.#current : this.#next()
     if (incarnation === undefined) return `${this.#id}/${name}`
     const { generation, count } = incarnation

@@ -125,7 +125,9 @@ export interface Context<S, E> {
    * until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash.
    *
    * @param name - What the id is for. A count or an order number is the same when the work is repeated after a restore, and
-   * so keeps the run's idempotency keys. A time or a random number is not.
+   * so keeps the run's idempotency keys. A time or a random number is not. The id does not contain the entity's type, so two
+   * types that start the same workflow need different names.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the name contains `/`, or the entity's id starts with `$`.
    * @example
    * ```ts
    * const orderId = ctx.scopedId('sale-1')

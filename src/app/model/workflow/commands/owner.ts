@@ -10,14 +10,36 @@ import { type RunContext, rejection, runReplaced } from '../reducers/context.js'
 import type { RunState } from '../state/run.js'
 import type { RunViews } from './protocol.js'
 
-/** The view that HTTP services read before they authorize a client. It is undefined if the run does not exist. */
+/** The owner of a run that an anonymous visitor has started. A run of the app's own code has the owner null instead. */
+export const ANONYMOUS_OWNER = '(anonymous)'
+
+/**
+ * The view that HTTP services read before they authorize a client. It is undefined if the run does not exist.
+ *
+ * Only its random id protects the run of an anonymous visitor. If that run names its child, as in `invoice-17`, anybody
+ * can guess the id. So such a child counts as having no owner, which closes it unless it is shared.
+ */
 export function ownerOf({ run }: RunContext['state']): RunViews['owner'] {
-  return run === undefined ? undefined : (run.owner ?? null)
+  if (run === undefined) return undefined
+  const isNamedByParent = typeof run.parent?.tag === 'object'
+  return isNamedByParent && isAnonymousChild(run) ? null : (run.owner ?? null)
 }
 
-export function isExpectedRun({ owner, startedAt }: RunState, expected: ExpectedRun | undefined): boolean {
-  if (expected?.owner !== undefined && expected.owner !== (owner ?? null)) return false
-  return expected?.startedAt === undefined || expected.startedAt === startedAt
+export function isExpectedRun(run: RunState, { owner, startedAt }: ExpectedRun = {}): boolean {
+  if (startedAt !== undefined && startedAt !== run.startedAt) return false
+  if (owner === undefined || owner === (run.owner ?? null)) return true
+  // `ownerOf` has reported no owner for this child, or for the ancestor whose output links to it.
+  return owner === null && isAnonymousChild(run)
+}
+
+function isAnonymousChild({
+  owner,
+  parent,
+}: {
+  readonly owner?: string | undefined
+  readonly parent?: unknown
+}): boolean {
+  return owner === ANONYMOUS_OWNER && parent !== undefined
 }
 
 /** Returns a rejection if the id now belongs to another run than the one for which a request was authorized. */
@@ -34,8 +56,7 @@ export function unexpectedRunOutcome(
  */
 export function expectSameOwner({ id, state }: RunContext, owner: string | null = null): void {
   if (owner !== null) expectCaller(owner)
-  const stored = ownerOf(state)
-  if (stored === undefined || stored === owner) return
+  if (state.run === undefined || (state.run.owner ?? null) === owner) return
   if (owner !== null) throw startedByOther(id)
   throw rejection('ALREADY_STARTED', `run ${id} has an owner, which an id keeps; pass that owner, or use another id`)
 }
