@@ -341,7 +341,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
 
     it('leaves the user in Chromium logged in, with her order', async () => {
       const page = await openPage('shop')
-      expect(await page.textContent('#orders li')).toMatch(/ann\/cart-1.*confirmed/)
+      expect(await page.textContent('#orders li')).toMatch(/ann\/cart:cart-1.*confirmed/)
     })
   })
 

@@ -23,7 +23,7 @@ async function start() {
     }
   }
   const approve = (question: string | undefined, isApproved: boolean) =>
-    app.getRun(agent.turn, 'ann@acme/turn-0~1').signal('approve', isApproved, { question })
+    app.getRun(agent.turn, 'ann@acme/conversation:turn-0~1').signal('approve', isApproved, { question })
   return { cluster, app, host, refund, conversationOf, until, approve }
 }
 
@@ -76,7 +76,7 @@ describe('the support agent', () => {
       const ann = conversationOf('ann@acme')
       await ann.say(COMPLAINT)
       await cluster.clock.sleep(delayMs)
-      const run = app.getRun(agent.turn, 'ann@acme/turn-0~1')
+      const run = app.getRun(agent.turn, 'ann@acme/conversation:turn-0~1')
       // The run exists only once the conversation's message has arrived.
       const cancel = (): Promise<unknown> =>
         run.cancel().catch((error) => (error.code === 'NOT_FOUND' ? cancel() : Promise.reject(error)))

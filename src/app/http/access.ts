@@ -196,7 +196,7 @@ export class Access {
     // The host checks the owner too, but it would append its refusal to the log of that run.
     const owner = await this.shared.readRunOwner(this.#policy.type, id)
     if (owner !== undefined && owner !== this.runOwner) throw startedByOther(id)
-    // Scoped ids are predictable. A client that took `ann/sale-1~1` first, even Ann, would leave that sale without its run.
+    // Scoped ids are predictable. A client that took one first would leave the entity's work without its run.
     if (owner === undefined && isScopedId(id)) throw this.#denial(start, SCOPED_ID)
   }
 

@@ -26,7 +26,7 @@ const users = table('users', {
 })
 
 /** The run that the ticket acme:1 starts. */
-const SLA_ID = 'acme:1/sla~1'
+const SLA_ID = 'acme:1/ticket:sla~1'
 
 const logs: string[] = []
 const log = (...parts: unknown[]) => void logs.push(parts.filter((part) => typeof part === 'string').join())
@@ -57,7 +57,7 @@ const request = (from: string, path: string, init: RequestInit = {}) =>
 
 it.each([
   ['GET', '/ticket/acme%3A1/status', [200, 200, 403, 403]],
-  ['GET', '/-/runs/sla/acme%3A1%2Fsla~1/published/due', [200, 200, 403, 403]],
+  ['GET', '/-/runs/sla/acme%3A1%2Fticket%3Asla~1/published/due', [200, 200, 403, 403]],
   ['POST', '/ticket/acme%3A1/answer', [200, 403, 403, 403]],
   ['PUT', '/files/acme%3A1/empty', [204, 204, 403, 403]],
 ])('%s %s answers an agent, a customer, another tenant and a guest with %j', async (method, path, statuses) => {

@@ -85,7 +85,7 @@ export class Customer {
 
   /** The id of an order from the cart ends with the cart's incarnation, which is the first, because no cart is deleted. */
   #runIdOf(order: string): string {
-    return order.startsWith('cart-') ? `${this.name}/${order}~1` : `${this.name}/${order}`
+    return order.startsWith('cart-') ? `${this.name}/cart:${order}~1` : `${this.name}/${order}`
   }
 
   #runOf(order: string): string {

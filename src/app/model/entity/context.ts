@@ -236,7 +236,7 @@ export class HandlerContext {
     this.#currentCommit()
     expectId('the name of the scoped id', name)
     expectNoExtraArguments('ctx.scopedId', extra, 'it takes one name, so join its parts')
-    return this.#entity.incarnations.scopedId(name, this)
+    return this.#entity.incarnations.scopedId(name, { type: this.#entity.definition.type, exists: this.exists })
   }
 
   readonly send = (

@@ -11,7 +11,10 @@ import { NO_USES, usesOf, withUse } from './use-counts.js'
 
 type StoredIncarnations = Pick<Snapshot, 'incarnation' | 'latestIncarnation'>
 
-/** Whether an id has the form of those that `ctx.scopedId` returns. Entities that Holdfast 0.4 created have another. */
+/** Stands for an entity that Holdfast 0.4 has created. Counted incarnations start at 1. */
+const UNCOUNTED: Incarnation = { generation: 0, count: 0 }
+
+/** Whether an id has the form of those that `ctx.scopedId` returns. */
 export function isScopedId(id: string): boolean {
   return id.includes('/') && /~\d+(\.\d+)?$/.test(id)
 }
@@ -45,7 +48,7 @@ export class Incarnations {
   }
 
   /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
-  scopedId(name: string, { exists }: { readonly exists: boolean }): string {
+  scopedId(name: string, { type, exists }: { readonly type: string; readonly exists: boolean }): string {
     // Otherwise the entity `a` with the name `b/c` would get the same id as the entity `a/b` with the name `c`.
     if (name.includes('/')) throw invalidArgument('the name of the scoped id', name, 'a name without "/"')
     // The start would be rejected only after the entity had committed its part.
@@ -55,10 +58,9 @@ export class Incarnations {
         this.#id,
         'one without the leading "$" of child runs',
       )
-    const incarnation = exists ? this.#current : this.#next()
-    if (incarnation === undefined) return `${this.#id}/${name}`
-    const { generation, count } = incarnation
-    return `${this.#id}/${name}~${generation === 0 ? count : `${generation}.${count}`}`
+    const { generation, count } = (exists ? this.#current : this.#next()) ?? UNCOUNTED
+    // The type keeps `product/lamp` and `rental/lamp` apart. It follows the id, so that a rule can test an id's prefix.
+    return `${this.#id}/${type}:${name}~${generation === 0 ? count : `${generation}.${count}`}`
   }
 
   /** Begins the next incarnation. The current step must write a snapshot. */

@@ -121,12 +121,11 @@ export interface Context<S, E> {
    */
   delete(): void
   /**
-   * Returns an id that belongs to this entity, such as `lamp/sale-1~1`, for a run that it starts. A name gives the same id
-   * until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash.
+   * Returns an id that belongs to this entity, such as `lamp/product:sale-1~1`, for a run that it starts. A name gives the
+   * same id until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash.
    *
    * @param name - What the id is for. A count or an order number is the same when the work is repeated after a restore, and
-   * so keeps the run's idempotency keys. A time or a random number is not. The id does not contain the entity's type, so two
-   * types that start the same workflow need different names.
+   * so keeps the run's idempotency keys. A time or a random number is not.
    * @throws HoldfastError `INVALID_ARGUMENT` if the name contains `/`, or the entity's id starts with `$`.
    * @example
    * ```ts

@@ -203,11 +203,11 @@ describe('the auction site of the guide', () => {
       for (const tenant of ['acme', 'other']) {
         await site.open(`${tenant}:1`, 'lamp', 1_000)
         await site.bid(`${tenant}:1`, 5, `${tenant}:ann`)
-        const run = app.getRun(payment, `${tenant}:1/payment~1`)
+        const run = app.getRun(payment, `${tenant}:1/auction:payment~1`)
         await run.signal('paid', false)
         await errorOf(run.result())
       }
-      expect(await take(9, failedPayments(app, 'acme'))).toMatchObject([{ id: 'acme:1/payment~1' }])
+      expect(await take(9, failedPayments(app, 'acme'))).toMatchObject([{ id: 'acme:1/auction:payment~1' }])
     }))
 
   it('leaves no row with the name of a user who is erased', () =>

@@ -67,6 +67,6 @@ describe('testEntity', () => {
     article.call.publish('Tea')
     article.call.remove()
     article.call.publish('Tea')
-    expect(article.messages.map(({ to }) => to)).toEqual(['test/review~1', 'test/review~2'])
+    expect(article.messages.map(({ to }) => to)).toEqual(['test/article:review~1', 'test/article:review~2'])
   })
 })

@@ -6,6 +6,7 @@ import { type App, consumer, entity, type RunOptions, workflow } from '../../../
 import { keys, type Snapshot } from '../../../../src/app/model/entity/rows.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
+import { testEntity } from '../../../../src/testing/index.js'
 import { type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
 
 const shards = 1
@@ -76,6 +77,15 @@ async function save({ app, cluster }: Fixture, revision?: number) {
   return () => entityRestorerOf(app)({ type: 'till', id: 'a' }, tail, rules)
 }
 
+it('gives different ids to entities of two types that have the same id', () => {
+  const idOf = (type: string) => {
+    const model = { initialState: () => ({}), events: {} }
+    const Type = entity(type, model, { commands: { idOf: (ctx) => ctx.scopedId('payment') } })
+    return testEntity(Type).call.idOf()
+  }
+  expect(idOf('sale')).not.toBe(idOf('rental'))
+})
+
 it("gives each of the tutorial's sales an order, although the product is deleted in between", () =>
   scenario({ modules: [Product, order] }, async ({ app, cluster }) => {
     await cluster.db.put(['shop', 'price', 'lamp'], 40)
@@ -86,7 +96,7 @@ it("gives each of the tutorial's sales an order, although the product is deleted
     await lamp.restock(1)
     const second = await lamp.buy()
 
-    expect([first, second]).toEqual(['lamp/sale-1~1', 'lamp/sale-1~2'])
+    expect([first, second]).toEqual(['lamp/product:sale-1~1', 'lamp/product:sale-1~2'])
     await app.getRun(order, first).signal('shipped', 'A')
     await app.getRun(order, second).signal('shipped', 'B')
     expect(await app.getRun(order, first).result()).toBe('paid $40, shipped as A')
@@ -110,7 +120,7 @@ describe('a scoped id', () => {
         await cluster.clock.sleep('1s')
         await end(fixture)
       }
-      expect(ids).toEqual(['a/sale-1~1', 'a/sale-1~2', 'a/sale-1~3'])
+      expect(ids).toEqual(['a/till:sale-1~1', 'a/till:sale-1~2', 'a/till:sale-1~3'])
       expect(await app.listRuns({ workflow: job }).counts()).toMatchObject({ completed: 3 })
     }),
   )
@@ -164,12 +174,12 @@ describe('a scoped id', () => {
       await till.sell()
       const restore = await save(fixture, 1)
       await till.idAndDelete()
-      expect(await till.idAndDelete()).toBe('a/x~2')
+      expect(await till.idAndDelete()).toBe('a/till:x~2')
       await restore()
-      expect([await till.idAndDelete(), await till.idAndDelete()]).toEqual(['a/x~1', 'a/x~3'])
+      expect([await till.idAndDelete(), await till.idAndDelete()]).toEqual(['a/till:x~1', 'a/till:x~3'])
     }))
 
-  it('has no incarnation for an entity of Holdfast 0.4, until that is created again', () =>
+  it('has the incarnation 0 for an entity of Holdfast 0.4, until that is created again', () =>
     withTills(async ({ app, cluster, hosts: [host] }) => {
       await tillOf(app).idOf('x')
       await host!.crash()
@@ -177,7 +187,7 @@ describe('a scoped id', () => {
       const { incarnation: _, ...stored } = (await cluster.db.get<Snapshot>(key))!
       await cluster.db.put(key, stored)
       await host!.restart()
-      expect([await tillOf(app).idAndDelete(), await tillOf(app).idAndDelete()]).toEqual(['a/x', 'a/x~1'])
+      expect([await tillOf(app).idAndDelete(), await tillOf(app).idAndDelete()]).toEqual(['a/till:x~0', 'a/till:x~1'])
     }))
 })
 
