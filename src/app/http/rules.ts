@@ -94,6 +94,10 @@ export interface HttpAccess {
  */
 export type AccessRule<Access = HttpAccess> = 'everybody' | ((access: Access) => boolean | Promise<boolean>)
 
+/** Removing either of two exposures would lock out the callers that only its rule admits. */
+export const EXPOSED_TWICE_ADVICE =
+  'expose it once, with an authorize rule that admits both kinds of caller; for runs of other owners, add sharedWith'
+
 /** The rules of one exposure. The options of `expose` describe them. */
 export interface AccessRules {
   readonly authorize?: AccessRule | undefined

@@ -33,6 +33,7 @@ import type { HttpHandlerOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
 import { decodeId, wantsStream } from './request.js'
 import { expectKnownParameters, type GuardedRoute, type Route } from './route.js'
+import { EXPOSED_TWICE_ADVICE } from './rules.js'
 import { runRoutes } from './run-routes.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './socket/port.js'
 import { SocketServer } from './socket/server.js'
@@ -120,7 +121,10 @@ export class HttpService {
     for (const route of this.routes) {
       // With two routes for one request, the `authorize` of one of them would be ignored.
       if (this.#router.match(route.method, route.path)[0].length > 0)
-        throw new HoldfastError('INVALID_ARGUMENT', `${route.method} ${route.path} is exposed twice; remove one`)
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          `${route.method} ${route.path} is exposed twice; ${EXPOSED_TWICE_ADVICE}`,
+        )
       this.#router.add(route.method, route.path, route)
     }
     this.#sockets = new SocketServer({ ...deps, shared: this.shared }, options)

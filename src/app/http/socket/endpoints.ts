@@ -15,6 +15,7 @@ import { workflowOf } from '../../model/workflow/definitions/definition.js'
 import type { Exposure } from '../expose.js'
 import { isListExposure } from '../lists/definition.js'
 import { callerHandle, prepareCommand, prepareView } from '../operations.js'
+import { EXPOSED_TWICE_ADVICE } from '../rules.js'
 import { argumentsOf, type Endpoint, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
 import { listEndpoints } from './list-endpoints.js'
 import { serveInput } from './live.js'
@@ -34,7 +35,7 @@ export function endpointTable(exposures: readonly Exposure[]): Map<string, Endpo
     const { op, type, name = op } = endpoint
     // The rule of one of the two would be ignored. Live views and inputs have no HTTP route that would show the conflict.
     if (table.has(endpointKey(endpoint)))
-      throw new HoldfastError('INVALID_ARGUMENT', `${name} of ${type} is exposed twice; remove one`)
+      throw new HoldfastError('INVALID_ARGUMENT', `${name} of ${type} is exposed twice; ${EXPOSED_TWICE_ADVICE}`)
     table.set(endpointKey(endpoint), endpoint)
   }
   return table
