@@ -36,7 +36,7 @@ export const authenticate: Place = {
   name: 'authenticate',
   isAsync: true,
   define(code) {
-    const Profile = defineProfile({ save: (ctx) => ctx.emit('saved', { tags: [ctx.caller!] }) })
+    const Profile = defineProfile({ schema: z.unknown(), save: (ctx) => ctx.emit('saved', { tags: [ctx.caller!] }) })
     const authenticate = ({ headers }: Request) =>
       andThen(code(inputOf(headers.get('user')!)), ({ tags }) => tags[0] ?? (tags as never))
     const http = { expose: [expose(Profile, { commands: ['save' as never], authorize: 'everybody' })], authenticate }
