@@ -116,7 +116,7 @@ export class LogWriter {
     if (needsSnapshot && commit.deltas !== undefined) commit.deltas = null
     const value = hasEffects ? this.#encodeWithinLimit(commit, limits) : encode(toStoredCommit(commit))
     rows.push({ key: keys.commit(key, revision), value })
-    if (needsSnapshot || commit.deltas === null) this.snapshots.require(limits)
+    if (needsSnapshot || commit.deltas === null) this.snapshots.markDue(limits)
     this.snapshots.onCommit(value.length)
 
     // A commit without effects, such as the record of a failed call, must succeed even if the snapshot does not fit.
@@ -130,7 +130,7 @@ export class LogWriter {
   /** Returns a snapshot row for the last commit, which must not have one yet. Null if the state cannot be stored. */
   snapshotRow(entity: LoggedEntity): RowWrite | null {
     const { key, limits } = entity
-    this.snapshots.require(limits)
+    this.snapshots.markDue(limits)
     const value = this.#maybeSnapshot(entity, false)
     if (value === null) return null
     return { key: keys.snapshot(key, this.#revision), value, dedupKey: `snapshot ${this.#revision} ${key.id}` }

@@ -305,7 +305,7 @@ export class EntityMachine {
 
   /** Makes the next step write a snapshot. */
   requireSnapshot(): void {
-    this.#log.snapshots.require(this.limits)
+    this.#log.snapshots.markDue(this.limits)
   }
 
   /** Returns a snapshot row for the last commit, which must not have one yet. Null if the state cannot be stored. */

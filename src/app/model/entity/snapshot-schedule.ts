@@ -51,8 +51,8 @@ export class SnapshotSchedule implements ReducerCost {
     return this.#commitBytes >= this.intervalBytes(limits)
   }
 
-  /** Makes a snapshot due. */
-  require(limits: AppLimits): void {
+  /** Makes a snapshot due, however few bytes were committed since the last one. */
+  markDue(limits: AppLimits): void {
     this.#commitBytes = Math.max(this.#commitBytes, limits.rowBytesMax)
   }
 
