@@ -1,8 +1,8 @@
 breaks: the oldest signal that has a wait is delivered first, whatever its name
 standsFor: a payment that overtakes the items of its cart
 killedBy:
-  simulation: functions
-  seed: 1
+  test: test/app/runtime/workflows/signals
+  title: are received oldest first, whatever their names
 edits:
   - file: src/app/model/workflow/reducers/inbox.ts
     text: |-

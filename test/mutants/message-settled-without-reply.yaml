@@ -8,5 +8,5 @@ edits:
     text: |-
       if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
     replacement: |-
-      if (reply.type === 'failure' && reply.mayHaveRun === true) sender.settleMessage(messages[0]!, {})
+      if (reply.type === 'failure' && reply.mayHaveRun === true) this.settle(messages[0]!, {})
           if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)

@@ -32,6 +32,22 @@ describe('the signals of a function', () => {
     }),
   )
 
+  it('are received oldest first, whatever their names', () => {
+    const cart = workflow('cart', async (ctx) => {
+      await ctx.sleep('delay', '1s')
+      const received: string[] = []
+      const receive = (name: string) => ctx.waitForSignal<null>(name).then(() => received.push(name))
+      await Promise.all([receive('checkout'), receive('item')])
+      return received
+    })
+    return withHost([cart], async ({ app }) => {
+      const run = await app.start(cart)
+      await run.signal('item', null)
+      await run.signal('checkout', null)
+      expect(await run.result()).toEqual(['item', 'checkout'])
+    })
+  })
+
   it('are sent once per idempotency key, even after the run has ended', () =>
     withHost([collect], async ({ app }) => {
       const run = await app.start(collect, 0)
