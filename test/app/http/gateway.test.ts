@@ -129,7 +129,7 @@ const GRACE_MS = 60_000
 
 /** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
 async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}, options: HttpOptions = {}) {
-  const handle: object = { as: () => handle, withOptions: () => handle, query: () => 0, ...methods }
+  const handle: object = { as: () => handle, withOptions: () => handle, query: async () => 0, ...methods }
   const timers = new Map<() => void, number>()
   const setTimer = (delayMs: number, action: () => void) => {
     timers.set(action, delayMs)

@@ -44,6 +44,7 @@ export class MissingEntityError extends RejectedError {
     super('NOT_FOUND', details)
   }
 }
+brandClass(MissingEntityError, 'MissingEntityError')
 
 /** The result of a command or view: a reply, a rejection, or a failure. `isMissing` marks a `MissingEntityError`. */
 export type Outcome =
