@@ -19,8 +19,17 @@ type ExposeOptions<
   Update extends string,
   Published extends string,
   Option extends string,
-  Parts extends Listed = NoInfer<
-    Listed<Command, View, LiveView, HasInput, Operation, Signal, Update, Published, Option>
+  // A rule whose parameter is annotated must not widen what is listed. TypeScript 6 sees through one `NoInfer` around all.
+  Parts extends Listed = Listed<
+    NoInfer<Command>,
+    NoInfer<View>,
+    NoInfer<LiveView>,
+    NoInfer<HasInput>,
+    NoInfer<Operation>,
+    NoInfer<Signal>,
+    NoInfer<Update>,
+    NoInfer<Published>,
+    NoInfer<Option>
   >,
 > = ExposedEntityParts<Command, View, LiveView, HasInput> &
   ExposeWorkflowOptions<Signal, Operation, Update, Published, AccessOf<Target, Parts>, StartAccessOf<Target>> & {
