@@ -244,7 +244,7 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   return count > 0
 }
 
-/** Returns what the run `name`, which has ended or returned, tells its parent. */
+/** Returns the outcome that a child run reports to its parent, once it has a result or has ended without one. */
 function childOutcomeOf(name: string, run: RunState): ChildOutcome {
   if (!hasResult(run)) return outcomeWithoutResult(name, run)
   if (run.function === undefined && missingResultOf(run) !== null)

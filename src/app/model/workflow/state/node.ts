@@ -123,7 +123,7 @@ export interface JobNode extends BaseAction {
    * How often the current job was lost with a host. After repeated losses it is a *suspect*: it may be causing them.
    */
   losses: number
-  /** How many of those losses happened while the job was running as its worker's only suspect. */
+  /** How many of those losses happened while no other suspect ran on the same worker, so that this job is blamed. */
   crashes: number
   /** What a worker has reported about the job since it was last dispatched. */
   notice?: 'suspected' | 'interrupted'
