@@ -12,6 +12,8 @@ import { definitionOf, type EntityDefinition, handlerOf } from '../../model/enti
 import { liveViewOf } from '../../model/entity/live/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
+import type { WatchTarget } from '../../runtime/caller/view-poller.js'
+import { viewPollerOf } from '../../runtime/host/app.js'
 import type { Exposure } from '../expose.js'
 import { isListExposure } from '../lists/definition.js'
 import { callerHandle, prepareCommand, prepareView } from '../operations.js'
@@ -106,8 +108,19 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
   const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
   const action = await prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
-  const view = [name, ...args] as const
-  request.session.presence.hold(request)
-  const follow = () => sendChanges(request, { type, id, view, isLive })
-  return followWithRetries(request, follow)
+  const target = await makePresent(request, { type, id, view: [name, ...args], isLive })
+  return followWithRetries(request, () => sendChanges(request, target))
+}
+
+/**
+ * Other users can see who is present, so the entity's host must admit the watch first. Its first value cannot serve as
+ * that admission, because a live view has none until somebody is present. Returns what to watch.
+ */
+async function makePresent(request: SocketRequest, target: WatchTarget): Promise<WatchTarget> {
+  const { app, access, session, signal } = request
+  const needsAdmission = session.presence.wouldHold(request)
+  if (needsAdmission)
+    await viewPollerOf(app).admit({ ...target, caller: access.caller, visitor: access.visitor, signal })
+  session.presence.hold(request)
+  return { ...target, isAdmitted: needsAdmission }
 }

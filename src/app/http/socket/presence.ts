@@ -3,7 +3,7 @@
  * *lease*, which it renews at the entity's host while the client responds. The lease also carries the caller's *input*,
  * which steers the entity's real-time state.
  *
- * The session calls `expect` when a watch arrives, and `hold` once that watch is authorized.
+ * The session calls `expect` when a watch arrives, and `hold` once that watch has passed all checks.
  */
 import { onAbort } from '../../../common/base/abort.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
@@ -36,7 +36,7 @@ export class SocketPresence {
   readonly #deps: SocketPresenceDeps
   readonly #held = new Map<string, { readonly lease: Lease; readonly watches: Set<Watch> }>()
   readonly #inputs = new Map<string, Uint8Array>()
-  /** The watches that are still being authorized. Each promise resolves when that has ended. */
+  /** The watches that are still being authorized or admitted. Each promise resolves when that has ended. */
   readonly #starting = new Map<Watch, { readonly started: Promise<void>; resolve(): void }>()
 
   constructor(deps: SocketPresenceDeps) {
@@ -53,14 +53,20 @@ export class SocketPresence {
     onAbort(watch.signal, () => this.#onStarted(watch))
   }
 
-  /** Makes the caller of an authorized watch present until the watch ends. It ignores a watch that was not expected. */
-  hold(watch: Watch): void {
-    const { caller } = watch.access
+  /** Whether `hold` would make the caller of this watch present. */
+  wouldHold(watch: Watch): boolean {
     // Presence runs handlers, so a user of the cluster who may only view must not cause it.
-    if (!this.#onStarted(watch) || caller === null || !watch.access.hasPermission('call')) return
+    return this.#starting.has(watch) && watch.access.caller !== null && watch.access.hasPermission('call')
+  }
+
+  /** Makes the caller of an admitted watch present until the watch ends. It ignores a watch that was not expected. */
+  hold(watch: Watch): void {
+    const makesPresent = this.wouldHold(watch)
+    this.#onStarted(watch)
+    if (!makesPresent) return
     const address = { type: watch.message.type, id: watch.message.id! }
     const name = nameOf(address)
-    const held = this.#held.get(name) ?? this.#acquire(address, caller)
+    const held = this.#held.get(name) ?? this.#acquire(address, watch.access.caller!)
     held.watches.add(watch)
     onAbort(watch.signal, () => {
       held.watches.delete(watch)
@@ -89,10 +95,10 @@ export class SocketPresence {
     if (this.#held.has(name)) await leasesOf(this.#deps.app).whenDelivered(address)
   }
 
-  /** Lets the commands that wait for this watch go ahead. Returns whether the watch was expected. */
-  #onStarted(watch: Watch): boolean {
+  /** Lets the commands that wait for this watch go ahead. */
+  #onStarted(watch: Watch): void {
     this.#starting.get(watch)?.resolve()
-    return this.#starting.delete(watch)
+    this.#starting.delete(watch)
   }
 
   #acquire(address: EntityAddress, caller: string) {

@@ -203,6 +203,11 @@ export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'calle
    * `id` only picks a host.
    */
   readonly isList?: true
+  /**
+   * Set to ask only whether there is room for the watchers' feeds. The host creates them and replies at once, with an
+   * update for each watcher that it refuses.
+   */
+  readonly isAdmission?: true
   readonly cursors: readonly ViewCursor[]
 }
 

@@ -34,6 +34,8 @@ const DONE = { done: true, value: undefined } as const
 
 export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList'> {
   readonly view: readonly [name: string, ...args: unknown[]]
+  /** Whether `ViewPoller.admit` has accepted the watch. If its feed loses its room later, it waits instead of failing. */
+  readonly isAdmitted?: boolean
 }
 
 export interface ViewWatchOptions extends WatchTarget {
@@ -61,6 +63,18 @@ interface Poll {
   open: number
 }
 
+function firstPollOf(deps: ViewPollerDeps, options: ViewWatchOptions) {
+  const { type, id, isLive, isList, caller } = options
+  const [view, ...values] = options.view
+  const args = encodeChecked('the arguments', values, deps.limits).slice()
+  const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...(isList && { isList }) }
+  const feed = options.hasValue ? UNKNOWN_FEED : null
+  const cursor: ViewCursor = [caller, feed, options.from ?? 0, options.visitor ?? null]
+  // A live view has no value until a caller is present in the entity, which may take any time.
+  const timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
+  return { target, cursor, timeoutMs }
+}
+
 /**
  * One watcher. It is a hand-written iterator, because a generator would cost several promises per socket and update.
  */
@@ -73,21 +87,21 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   timeoutMs: number | null
   /** The poll in flight that lists this watch. */
   poll: Poll | null = null
-  hasStarted = false
+  /** Whether the host has had room for this watch. */
+  isAdmitted: boolean
   hasEnded: boolean
   readonly #onReady: (watch: ViewWatch) => void
   readonly #unlisten: () => void
   #reader: { resolve(result: IteratorResult<ViewChange>): void; reject(error: unknown): void } | null = null
 
   constructor(deps: ViewPollerDeps, options: ViewWatchOptions, onReady: (watch: ViewWatch) => void) {
-    const { type, id, isLive, isList, caller, signal } = options
-    const [view, ...values] = options.view
-    const args = encodeChecked('the arguments', values, deps.limits).slice()
-    this.target = { op: 'watch', type, id, view, args, isLive, ...(isList && { isList }) }
+    const { type, id, isLive, isList, signal } = options
+    const { target, cursor, timeoutMs } = firstPollOf(deps, options)
+    this.target = target
     this.key = JSON.stringify([type, id, isLive, isList, viewKeyOf(this.target)])
-    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.visitor ?? null]
-    // A live view has no value until a caller is present in the entity, which may take any time.
-    this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
+    this.cursor = cursor
+    this.timeoutMs = timeoutMs
+    this.isAdmitted = options.isAdmitted === true
     this.hasEnded = signal?.aborted === true
     this.#onReady = onReady
     this.#unlisten = onAbort(signal, () => this.end())
@@ -114,7 +128,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
     const [caller, , , visitor] = this.cursor
     this.cursor = [caller, feed, steps.at(-1)!.position, visitor]
     this.timeoutMs = null
-    this.hasStarted = true
+    this.isAdmitted = true
     this.#reader?.resolve({ done: false, value: change })
     this.#reader = null
   }
@@ -151,6 +165,21 @@ export class ViewPoller {
   /** Yields the changes of a view, starting with its whole value, until the signal aborts or the app closes. */
   watch(options: ViewWatchOptions): AsyncIterable<ViewChange> {
     return new ViewWatch(this.#deps, options, this.#enqueue)
+  }
+
+  /**
+   * Has the host create the feed for a watch that follows, without waiting for a value.
+   *
+   * @throws HoldfastError `OVERLOADED` if the host has no room for it, or the visitor has no CPU time left.
+   */
+  async admit(options: ViewWatchOptions): Promise<void> {
+    if (this.#deps.isClosed) return
+    const { target, cursor, timeoutMs } = firstPollOf(this.#deps, options)
+    const request = this.#deps.requests.query({ ...target, isAdmission: true, cursors: [cursor] }, timeoutMs)
+    const reply = await awaitPoll(this.#deps, options.signal, request)
+    if (reply?.type !== 'views') return
+    // The only step of a refusal is an error, which this throws.
+    for (const { steps } of reply.updates) new ViewChange(steps, true).edits()
   }
 
   /** The poll is deferred, so that all watchers that have just got a value can join it. */
@@ -206,9 +235,9 @@ export class ViewPoller {
     const change = new ViewChange(update.steps, update.feed !== lastFeed)
     for (const watch of watches) {
       watch.poll = null
-      // The host has no room for the feed. A new watcher gets that error, but one with a value keeps it, and tries
-      // again.
-      if (update.feed === null && watch.hasStarted)
+      // The host has no room for the feed. A new watcher gets that error, but one that was admitted keeps its
+      // value, and tries again.
+      if (update.feed === null && watch.isAdmitted)
         this.#deps.clock.setTimer(REFUSED_RETRY_MS, () => this.#enqueue(watch))
       else watch.deliver(update, change)
     }

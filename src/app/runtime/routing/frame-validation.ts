@@ -107,6 +107,7 @@ const hasFieldsOfRequest = byOp(
       args: isArguments,
       isLive: isFlag,
       isList: anyOf(exactly(undefined), exactly(true)),
+      isAdmission: anyOf(exactly(undefined), exactly(true)),
       cursors: (value: unknown) => isCursorList(value) && (value as unknown[]).length <= VIEW_CURSORS_MAX,
     },
     leases: {

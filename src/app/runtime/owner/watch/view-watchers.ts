@@ -106,6 +106,10 @@ export class ViewWatchers {
       feeds.push(feed)
       if (feed !== null && !rules.prepare(feed, cursor)) isReady = false
     }
+    if (request.isAdmission) {
+      respond({ type: 'views', updates: this.#refusalsFor(cursors, feeds) })
+      return true
+    }
     if (!isReady) return false
     const updates = this.#updatesFor(poll, feeds)
     if (updates.length === 0) return false
@@ -140,6 +144,12 @@ export class ViewWatchers {
       update.cursors.push(at)
     }
     return [...updates.values()]
+  }
+
+  #refusalsFor(cursors: readonly ViewCursor[], feeds: readonly (ViewFeed | null)[]): ViewUpdate[] {
+    return cursors.flatMap((cursor, at) =>
+      feeds[at] === null ? [{ cursors: [at], feed: null, steps: [this.#refusal(cursor)] }] : [],
+    )
   }
 
   /** Explains why a watcher has got no feed: its CPU quota is used up, or the entity has no room for another feed. */
