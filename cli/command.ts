@@ -2,11 +2,12 @@ import { Command, Option } from 'commander'
 import { formatDuration } from '../src/common/base/duration.js'
 import { limits } from '../src/common/base/limits.js'
 import { addressList, DEFAULT_ENDPOINT, duration } from './input/arguments.js'
+import { CONNECTION_OPTIONS } from './output/help.js'
 
 /** The help of a command, and how it differs from the defaults. The help is also the source of docs/reference/cli.md. */
 interface CommandSpec {
-  /** One line, shown in the list of commands. */
-  readonly summary: string
+  /** One line, shown in the list of subcommands. A top-level command has its summary in top-level.ts. */
+  readonly summary?: string
   /** Shown below the options, with its line breaks as they are written. */
   readonly details?: string
   readonly examples?: readonly string[]
@@ -16,12 +17,12 @@ interface CommandSpec {
   readonly timeoutMs?: number
 }
 
-export const CONNECTION_OPTIONS = 'Connection options:'
 export const JSON_LINES = 'print one JSON object per line'
 
 /** Creates a command that does not connect to a cluster. */
 export function localCommand(name: string, { summary, details, examples, json = 'print JSON' }: CommandSpec): Command {
-  const command = new Command(name).description(summary)
+  const command = new Command(name)
+  if (summary !== undefined) command.description(summary)
   if (json !== false) command.option('--json', json)
   if (details !== undefined) command.addHelpText('after', `\n${details.trim()}`)
   if (examples !== undefined) command.addHelpText('after', `\nExamples:\n  ${examples.join('\n  ')}`)

@@ -1,5 +1,5 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
-import { type App, createApp } from '../../src/app/index.js'
+import type { App, CreateAppOptions } from '../../src/app/index.js'
 import type { EntityCategory } from '../../src/app/model/entity/definition.js'
 import { decode } from '../../src/app/model/entity/values.js'
 import { readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
@@ -72,6 +72,12 @@ export async function findTypes(
   throw notFound(`the ${noun}`, name, names || 'one that a host has run, but there is none yet')
 }
 
+/** Loads the runtime of apps on demand, because many commands only read rows. */
+async function openApp(db: Holdfast, options: CreateAppOptions): Promise<App> {
+  const { createApp } = await import('../../src/app/index.js')
+  return createApp(db, options)
+}
+
 /** Runs `action` with a client of the app `name`, which hosts nothing itself, and always closes that client. */
 export async function withApp<T>(
   db: Holdfast,
@@ -79,7 +85,7 @@ export async function withApp<T>(
   { timeout }: ClusterOptions,
   action: (app: App) => Promise<T>,
 ): Promise<T> {
-  const app = await createApp(db, { name, timeout })
+  const app = await openApp(db, { name, timeout })
   try {
     return await action(app)
   } finally {
@@ -109,7 +115,7 @@ export function resultTimeout(command: Command): number {
 /** Starts the web console on the address `listen`. */
 export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
   const { startConsole } = await import('../../src/platform/console/console.js')
-  return startConsole({ db, open: (name, client) => createApp(client, { name }) }, listen, security)
+  return startConsole({ db, open: (name, client) => openApp(client, { name }) }, listen, security)
 }
 
 /** Parses a JSON argument for an entity or workflow, including forms such as `{"$bigint":"…"}`. `name` is used in errors. */

@@ -8,7 +8,7 @@ import { withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { writeResult } from '../output/terminal.js'
 
 export function deleteAppCommand(context: Context): Command {

@@ -25,7 +25,7 @@ import { pauseCommand, resumeCommand } from './app-pause.js'
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
-  return commandGroup('app', { summary: 'list, stop, pause, check and delete apps' }, [
+  return commandGroup('app', {}, [
     listCommand(context),
     ...lifecycleCommands(context),
     pauseCommand(context),

@@ -50,10 +50,5 @@ export function authCommand(context: Context): Command {
     await changeAuth(context, options, { message: 'replaced all users and roles' }, (auth) => auth.load(bytes))
   })
 
-  return commandGroup('auth', { summary: 'log in, and export or import users and roles' }, [
-    login,
-    whoami,
-    exportAll,
-    importAll,
-  ])
+  return commandGroup('auth', {}, [login, whoami, exportAll, importAll])
 }

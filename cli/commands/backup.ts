@@ -27,7 +27,6 @@ const DEFAULT_PEER = '127.0.0.1:7500'
 
 export function backupCommand(context: Context): Command {
   const spec = {
-    summary: 'create, list, verify, prune and restore backups',
     details: `
 Only "create" and "restore-data" need a running cluster. S3 is configured with AWS_ACCESS_KEY_ID,
 AWS_SECRET_ACCESS_KEY and AWS_REGION, plus AWS_ENDPOINT_URL for S3-compatible stores.

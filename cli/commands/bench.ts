@@ -7,13 +7,12 @@ import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, duration, integer, size } from '../input/arguments.js'
 import { EXIT_INTERRUPTED, interruptible } from '../interrupt.js'
-import { EXIT_UNAVAILABLE } from '../output/failure.js'
+import { EXIT_UNAVAILABLE } from '../output/exit-codes.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 export function benchCommand(context: Context): Command {
   return clusterCommand('bench', {
-    summary: 'measure the throughput and latency of a running cluster',
     details: `
 Writes string keys under --prefix and a random id, so it never touches existing keys. It deletes
 them at the end, also after Ctrl-C. If a request fails, the exit code is 3, and the request counts

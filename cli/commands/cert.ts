@@ -55,7 +55,7 @@ export function certCommand({ terminal }: Context): Command {
     .addOption(expiresInOption())
     .action((folder: string, flags: CertFlags) => issueAndPrint(terminal, folder, { ...flags, renew: true }))
 
-  return commandGroup('cert', { summary: 'create and renew TLS certificates' }, [create, renew])
+  return commandGroup('cert', {}, [create, renew])
 }
 
 const expiresInOption = () =>

@@ -15,7 +15,6 @@ import { writeLine } from '../output/terminal.js'
 
 export function consoleCommand(context: Context): Command {
   return clusterCommand('console', {
-    summary: 'serve the web console, which shows the cluster, its apps and its data',
     details: `
 Runs until Ctrl-C. "holdfast dev" starts a console by itself. With --certs, each user logs in with a
 password and has only their own permissions. Listening outside loopback requires a host certificate.`,

@@ -44,11 +44,7 @@ export function consumerCommand(context: Context): Command {
       await writeResult(context.terminal, options, {}, 'acknowledged')
     })
 
-  return commandGroup(
-    'consumer',
-    { summary: 'show the lag of consumers, handle their dead letters, and delete them' },
-    [listCommand(context), retry, skip, acknowledge, deleteCommand(context)],
-  )
+  return commandGroup('consumer', {}, [listCommand(context), retry, skip, acknowledge, deleteCommand(context)])
 }
 
 function deleteCommand(context: Context): Command {

@@ -20,7 +20,6 @@ interface CountCommandOptions extends ClusterOptions, ReadCommandOptions, SpanCo
 
 export function countCommand(context: Context): Command {
   return clusterCommand('count', {
-    summary: 'count the keys of a span',
     details: 'Counts the keys that "holdfast scan" would list for these options without a limit.',
     examples: ['holdfast count', 'holdfast count --prefix login/'],
   })

@@ -8,7 +8,7 @@ import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admi
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { printable } from '../output/printable.js'
 import { writeLine } from '../output/terminal.js'
 
@@ -27,7 +27,7 @@ run already, and is refused without --force. Exits with 1 if a dead letter does 
     examples: ["holdfast dead-letter discard 'room/lobby#17.0'"],
     json: JSON_LINES,
   })
-  return commandGroup('dead-letter', { summary: 'list, resend and discard messages that were rejected or failed' }, [
+  return commandGroup('dead-letter', {}, [
     listCommand(context),
     withRepair(context, 'resend', resend),
     withRepair(context, 'discard', discard),

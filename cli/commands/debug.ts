@@ -20,7 +20,6 @@ interface DebugOptions extends ClusterOptions {
 
 export function debugCommand(context: Context): Command {
   return clusterCommand('debug', {
-    summary: 'collect diagnostics for a bug report, without user data or secrets',
     details: `
 Prints JSON with versions, settings, file names and sizes, logs, and health probes. With the "monitor"
 permission it adds the status, placement and metrics, and with "admin" past recoveries. Anything that

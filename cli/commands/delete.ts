@@ -5,7 +5,7 @@ import { type Context, withCluster } from '../context.js'
 import { expectDeletable, expectDeletableSpan } from '../data/write-guard.js'
 import { type ClusterOptions, integer, keyTypeOption, rawOption } from '../input/arguments.js'
 import { parseKey, parseSpan, type SpanCommandOptions } from '../input/keys.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
 interface DeleteCommandOptions extends ClusterOptions, SpanCommandOptions {
@@ -16,7 +16,6 @@ const SPAN_OPTIONS = ['prefix', 'start', 'end', 'keyType'] as const
 
 export function deleteCommand(context: Context): Command {
   return clusterCommand('delete', {
-    summary: 'delete a key, or all keys of a span',
     details: `
 With a key, exits with 1 if it does not exist, or if it has a different version.
 

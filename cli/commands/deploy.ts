@@ -16,7 +16,6 @@ const dropOption = () =>
 
 export function deployCommand(context: Context): Command {
   return clusterCommand('deploy', {
-    summary: 'bundle a TypeScript file, and make it the active release of an app',
     details: `
 Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
 files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
@@ -53,7 +52,6 @@ rolled back. The command returns once old code takes no new work.`,
 
 export function rollbackCommand(context: Context): Command {
   return clusterCommand('rollback', {
-    summary: 'make an earlier release of an app active again',
     details:
       "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are not replayed first. A deploy in progress is cancelled.",
     examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],

@@ -45,7 +45,6 @@ interface DevOptions extends DevAppOptions {
 
 export function devCommand(context: Context): Command {
   return localCommand('dev', {
-    summary: 'run a development cluster and a runner on this machine, in the foreground',
     details: `
 Node 1 serves clients on --port, and the other nodes on the following ports. Peer ports are 100
 higher, metrics ports 200 higher, and the console is 300 higher. A node that dies is restarted after

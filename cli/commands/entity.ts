@@ -24,7 +24,7 @@ import {
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { printable } from '../output/printable.js'
 import { type Terminal, writeJson, writeLine, writeResult } from '../output/terminal.js'
 import { restoreEntityCommand } from './entity-restore.js'
@@ -49,7 +49,7 @@ export function entityCommand(context: Context): Command {
     summary: 'query a view of an entity',
     examples: ['holdfast entity query table/t-17 seat --as ann'],
   })
-  return commandGroup('entity', { summary: 'list, inspect, call and delete entities' }, [
+  return commandGroup('entity', {}, [
     listCommand(context),
     getCommand(context),
     historyCommand(context),

@@ -20,7 +20,7 @@ import { inputOf, type Terminal, writeLine, writeResult } from '../output/termin
 const SECRET_BYTES_MAX = 16 * 1024
 
 export function envCommand(context: Context): Command {
-  return commandGroup('env', { summary: 'manage the environment variables and secrets of a deployed app' }, [
+  return commandGroup('env', {}, [
     listCommand(context),
     setCommand(context),
     unsetCommand(context),

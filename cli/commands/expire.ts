@@ -5,7 +5,7 @@ import { type Context, withCluster } from '../context.js'
 import { expectDeletable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
 interface ExpireCommandOptions extends ClusterOptions {
@@ -16,7 +16,6 @@ interface ExpireCommandOptions extends ClusterOptions {
 
 export function expireCommand(context: Context): Command {
   return clusterCommand('expire', {
-    summary: 'set or remove the TTL of a key',
     details:
       'The key keeps its value, and gets a new version. Exits with 1 if it does not exist, or has a different version.',
     examples: ['holdfast expire login/f3a9 30m', 'holdfast expire login/f3a9 --never'],

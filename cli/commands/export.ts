@@ -21,7 +21,6 @@ interface ExportOptions extends ClusterOptions {
 
 export function exportCommand(context: Context): Command {
   return clusterCommand('export', {
-    summary: 'write all keys and values as JSON Lines, in key order',
     details: `
 Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, and large
 integers are {"$bigint":"…"}. If JSON cannot represent a value exactly, the line has "bytes" in

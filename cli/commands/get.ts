@@ -11,7 +11,7 @@ import {
 } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { OutputFile } from '../output/output-file.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
@@ -22,7 +22,6 @@ interface GetOptions extends ClusterOptions, ReadCommandOptions {
 
 export function getCommand(context: Context): Command {
   return clusterCommand('get', {
-    summary: 'read the value of a key',
     details: `
 Exits with 1 if the key does not exist.
 

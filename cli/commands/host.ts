@@ -28,5 +28,5 @@ entities in its memory.`,
       const headings = ['APP', 'HOST', 'ADDRESS', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']
       await writeResult(context.terminal, options, hosts, table(headings, rows))
     })
-  return commandGroup('host', { summary: 'list the processes that run entities, workflows and tasks' }, [list])
+  return commandGroup('host', {}, [list])
 }

@@ -29,7 +29,6 @@ interface ImportCommandOptions extends ClusterOptions {
 
 export function importCommand(context: Context): Command {
   return clusterCommand('import', {
-    summary: 'store all rows of a JSON Lines file',
     details: `
 Each line is {"key":…,"value":…}, with an optional "codec" that overrides --codec. A key is a string,
 or an array for a tuple. Integers above 2^53 become bigints. Blank lines are skipped, and a value

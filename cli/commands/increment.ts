@@ -8,7 +8,6 @@ import { writeResult } from '../output/terminal.js'
 
 export function incrementCommand(context: Context): Command {
   return clusterCommand('increment', {
-    summary: 'atomically add to the integer stored under a key',
     details: 'Prints the new value. Each increment is applied exactly once, even with concurrent clients.',
     examples: [
       'holdfast increment visits',

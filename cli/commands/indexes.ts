@@ -36,7 +36,6 @@ const REPAIRS = {
 
 export function indexCommand(context: Context): Command {
   const spec = {
-    summary: 'browse and repair the indexes of entities',
     details: 'An index is named TYPE/INDEX. Only "list" works without a running host.',
   }
   const repairs = [repairCommand(context, 'rebuild'), repairCommand(context, 'drop')]

@@ -20,7 +20,6 @@ interface InitCommandOptions extends ClusterOptions {
 
 export function initCommand(context: Context): Command {
   return clusterCommand('init', {
-    summary: 'form a new cluster from started nodes; needed once per cluster',
     details: `
 Contacts the first reachable node, which finds the others through the peer addresses in its --join
 setting.`,

@@ -22,7 +22,6 @@ interface StartFlags extends AppCommandOptions, Omit<StartOptions, 'signal' | 'l
 /** `holdfast invoke`, which corresponds to `app.invoke`. */
 export function invokeCommand(context: Context): Command {
   const invoke = clusterCommand('invoke', {
-    summary: 'call a function or workflow, and print its result',
     details: `
 Waits until the run ends, and exits with 5 if it fails or is stuck. If you pass --timeout, it exits
 with 3 after that time. Neither a timeout nor Ctrl-C stops the run. To start a run without waiting,

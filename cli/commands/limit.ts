@@ -24,7 +24,7 @@ the next waiters. A permit is released when its step or run ends, is cancelled o
       const tables = name === undefined ? [summaryTable(limits)] : [summaryTable(limits), runsTable(limits)]
       await writeResult(context.terminal, options, limits, tables.join('\n'))
     })
-  return commandGroup('limit', { summary: 'see what holds and waits for concurrency and rate limits' }, [list])
+  return commandGroup('limit', {}, [list])
 }
 
 async function findLimits(db: Holdfast, options: AppCommandOptions, name?: string): Promise<AppLimitStatus[]> {

@@ -29,7 +29,6 @@ interface LockOptions extends ClusterOptions {
 
 export function lockCommand(context: Context): Command {
   return clusterCommand('lock', {
-    summary: 'run a command while holding a lock',
     details: `
 Waits for the lock, runs the command with the fencing token in HOLDFAST_LOCK_TOKEN, releases the
 lock, and exits with the command's exit code. If the lock is lost, the command and its children get

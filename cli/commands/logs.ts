@@ -20,7 +20,6 @@ interface LogsOptions extends ClusterOptions {
 
 export function logsCommand(context: Context): Command {
   return clusterCommand('logs', {
-    summary: 'print the output of a deployed app, and why its hosts ended',
     details: `
 The cluster keeps three days or 64 MiB of logs for each app. Above 64 KiB per second and host, lines
 are dropped and counted.`,

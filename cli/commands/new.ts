@@ -10,7 +10,6 @@ import { writeLine } from '../output/terminal.js'
 export function newCommand({ terminal }: Context): Command {
   const list = Object.entries(TEMPLATES).map(([name, { summary }]) => `  ${name.padEnd(9)} ${summary}`)
   return localCommand('new', {
-    summary: 'create a project from a template',
     details: `
 Templates:
 ${list.join('\n')}

@@ -10,7 +10,7 @@ import { nodesTable } from '../output/status-tables.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
-  return commandGroup('node', { summary: 'list, drain, decommission, compact and repair nodes' }, [
+  return commandGroup('node', {}, [
     listCommand(context),
     drainCommand(context),
     decommissionCommand(context),

@@ -17,10 +17,7 @@ import { printable } from '../output/printable.js'
 import { writeLine, writeResult } from '../output/terminal.js'
 
 export function outboxCommand(context: Context): Command {
-  return commandGroup('outbox', { summary: 'list and discard messages that wait for their receivers' }, [
-    listCommand(context),
-    discardCommand(context),
-  ])
+  return commandGroup('outbox', {}, [listCommand(context), discardCommand(context)])
 }
 
 function listCommand(context: Context): Command {

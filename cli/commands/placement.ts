@@ -15,7 +15,6 @@ const CLEAR_SCREEN = '\x1b[H\x1b[J'
 
 export function placementCommand(context: Context): Command {
   const spec = {
-    summary: 'inspect and configure how replicas are placed on nodes',
     details: `
 The allocator moves replicas and leaderships to repair and balance the cluster. Each node copies up
 to 32 MiB/s, and less while its clients are being delayed. To change the rate at any time, run

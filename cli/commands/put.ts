@@ -23,7 +23,6 @@ interface PutOptions extends ClusterOptions {
 
 export function putCommand(context: Context): Command {
   return clusterCommand('put', {
-    summary: 'store a value under a key',
     details: `
 Prints the version of the write, for use with --if-version. If a condition fails, nothing changes
 and the exit code is 1. Put -- before a key or value that begins with a dash.`,

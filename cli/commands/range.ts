@@ -8,7 +8,7 @@ import { rangesTable } from '../output/status-tables.js'
 import { writeResult } from '../output/terminal.js'
 
 export function rangeCommand(context: Context): Command {
-  return commandGroup('range', { summary: 'list and split ranges, and transfer their leadership' }, [
+  return commandGroup('range', {}, [
     listCommand(context),
     splitCommand(context),
     transferLeaderCommand(context),

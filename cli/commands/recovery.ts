@@ -52,7 +52,6 @@ Afterwards, all apps are paused until you run "holdfast app resume".`,
   })
 
   const spec = {
-    summary: 'recover ranges that have permanently lost their majority',
     details: `
 This is a last resort, and it may lose acknowledged writes. If a node that is down still has its
 disk, start that node instead, which loses nothing. Each range without a majority continues from its

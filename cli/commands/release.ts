@@ -44,5 +44,5 @@ export function releaseCommand(context: Context): Command {
       }),
     )
 
-  return commandGroup('release', { summary: 'list and delete the releases of a deployed app' }, [list, remove])
+  return commandGroup('release', {}, [list, remove])
 }

@@ -54,5 +54,5 @@ export function roleCommand(context: Context): Command {
     .argument('<name>', 'the role')
     .action((name: string, options: ClusterOptions) => deleteUserOrRole(context, options, 'role', name))
 
-  return commandGroup('role', { summary: 'manage roles, which grant permissions to users' }, [list, put, remove])
+  return commandGroup('role', {}, [list, put, remove])
 }

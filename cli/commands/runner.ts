@@ -38,7 +38,6 @@ interface RunnerFlags extends ClusterOptions, Partial<RunnerServiceOptions> {
 
 export function runnerCommand(context: Context): Command {
   return clusterCommand('runner', {
-    summary: 'run the hosts of deployed apps on this machine, in the foreground',
     details: `
 Apps on one runner trust each other: they run as the same user, and can read the runner's files. To
 separate apps, give each its own runner with --apps, under another user or in another container.

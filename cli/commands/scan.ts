@@ -33,7 +33,6 @@ interface ScanCommandOptions extends ClusterOptions, ReadCommandOptions, SpanCom
 
 export function scanCommand(context: Context): Command {
   return clusterCommand('scan', {
-    summary: 'list keys and values in key order',
     details: `
 Without bounds, the scan lists all string keys and then all tuple keys. With --prefix, --start or
 --end it lists only keys of the same type as the bound.

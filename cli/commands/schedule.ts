@@ -63,7 +63,7 @@ export function scheduleCommand(context: Context): Command {
     }),
   )
 
-  return commandGroup('schedule', { summary: 'list, pause and trigger cron schedules' }, [list, show, ...operations])
+  return commandGroup('schedule', {}, [list, show, ...operations])
 }
 
 function namedCommand(verb: string, help: { summary: string; details?: string }): Command {

@@ -58,7 +58,6 @@ interface StartFlags {
 
 export function startCommand(context: Context): Command {
   return localCommand('start', {
-    summary: 'run one node in the foreground',
     details: `
 Each setting can be given in the configuration file, in the environment, or as a flag. Flags override
 the environment, which overrides the file:

@@ -8,7 +8,6 @@ import { writeJson } from '../output/terminal.js'
 
 export function statusCommand(context: Context): Command {
   return clusterCommand('status', {
-    summary: 'show the state of all nodes and ranges',
     details: `
 It asks each node directly, so it also works while the cluster has no majority. HISTORY PINNED shows
 how far back a running scan or watch is holding off garbage collection.`,

@@ -34,7 +34,6 @@ export function userCommand(context: Context): Command {
     .action((name: string, options: ClusterOptions) => deleteUserOrRole(context, options, 'user', name))
 
   const spec = {
-    summary: 'manage the users of a cluster that runs with TLS',
     details: `
 A user authenticates with a certificate ("holdfast cert create --user") or with a password. A change
 is in force on all nodes when the command returns.`,

@@ -20,7 +20,6 @@ interface WatchCommandOptions extends ClusterOptions {
 
 export function watchCommand(context: Context): Command {
   return clusterCommand('watch', {
-    summary: 'print changes to keys as they happen',
     details: `
 Each line shows the version, "put" or "delete", the key, and the value. The command runs until
 Ctrl-C, even through node failures; --timeout applies only to connecting. A cursor stays valid for

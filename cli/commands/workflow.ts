@@ -17,7 +17,6 @@ import { changeRunCommands, inspectRunCommands } from './workflow-run.js'
 /** `holdfast workflow`. The subcommands that list runs are defined here, and those for a single run in workflow-run.ts. */
 export function workflowCommand(context: Context): Command {
   const spec = {
-    summary: 'start, inspect and repair workflow runs',
     details: `
 A run is named WORKFLOW/ID. Commands for one run exit with 1 if it does not exist, and with 5 if it
 rejects the request. "list", "count" and "tasks" work without a running host.`,

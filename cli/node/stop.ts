@@ -1,4 +1,4 @@
-import { EXIT_SUCCESS, EXIT_UNAVAILABLE } from '../output/failure.js'
+import { EXIT_SUCCESS, EXIT_UNAVAILABLE } from '../output/exit-codes.js'
 
 /** If a shutdown takes longer than this, the process exits anyway. Acknowledged writes are already durable. */
 export const STOP_MS_MAX = 15_000

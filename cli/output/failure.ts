@@ -1,21 +1,14 @@
-import { CommanderError } from 'commander'
 import { RejectedError } from '../../src/app/model/entity/outcome.js'
 import type { StepError } from '../../src/app/model/workflow/api/types.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
+import { EXIT_NOT_FOUND, EXIT_UNAVAILABLE, EXIT_USAGE } from './exit-codes.js'
 import { printable } from './printable.js'
 import type { Terminal } from './terminal.js'
 
-export const EXIT_SUCCESS = 0
-export const EXIT_NOT_FOUND = 1
-export const EXIT_USAGE = 2
-export const EXIT_UNAVAILABLE = 3
-
 /** Prints an error and returns its exit code. */
 export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
-  // Commander has already printed its message.
-  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_SUCCESS : EXIT_USAGE
   if (error instanceof RejectedError) return reportRejection(terminal, error, json)
   if (error instanceof HoldfastError) {
     terminal.note(

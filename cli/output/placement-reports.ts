@@ -3,7 +3,7 @@ import type { ClusterStatus, Holdfast, PlacementReport } from '../../src/client/
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { META_RANGE } from '../../src/common/base/ids.js'
 import { ignoreUnavailable } from '../context.js'
-import { EXIT_UNAVAILABLE } from './failure.js'
+import { EXIT_UNAVAILABLE } from './exit-codes.js'
 
 const POLL_MS = 1_000
 const OPTIONAL_REPORT_TIMEOUT_MS = 1_000

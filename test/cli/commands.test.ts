@@ -24,6 +24,16 @@ describe('help', () => {
     expect(err).toContain('Usage: holdfast')
   })
 
+  it('lists the commands with their summaries', async () => {
+    const { out } = await cli.run(['--help'])
+    expect(out).toMatch(/^Keys and values:\n {2}get +read the value of a key$/m)
+    expect(out).toMatch(/^ {2}completion +print a shell completion script$/m)
+  })
+
+  it('of a command is also printed by holdfast help COMMAND', async () => {
+    expect((await cli.run(['help', 'get'])).out).toBe((await cli.run(['get', '--help'])).out)
+  })
+
   it('shows the version of the package', async () => {
     expect((await cli.run(['--version'])).out).toMatch(/^\d+\.\d+\.\d+(-dev)?\n$/)
   })
@@ -32,6 +42,7 @@ describe('help', () => {
 describe('a usage error exits with 2 and says what is wrong', () => {
   it.each([
     [['gte', 'a'], /unknown command 'gte'.*\n.*Did you mean get/s],
+    [['--', 'get'], /missing required argument 'key'/],
     [['get'], /missing required argument 'key'/],
     [['get', 'a', 'b'], /too many arguments/],
     [['get', 'a', '--jsn'], /unknown option '--jsn'/],
@@ -437,6 +448,14 @@ describe('completion', () => {
     printed.mockRestore()
     expect(exit).toBe(0)
     expect(script).toContain('holdfast complete --')
+  })
+
+  it('suggests the flags of a subcommand', async () => {
+    const printed = vi.spyOn(console, 'log').mockImplementation(() => {})
+    await cli.run(['complete', '--', 'backup', 'create', '--inter'])
+    const suggestions = printed.mock.calls.flat().join('\n')
+    printed.mockRestore()
+    expect(suggestions).toContain('--interval')
   })
 
   it('says in its help how to install the script', async () => {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { CONNECTION_OPTIONS } from '../../cli/command.js'
+import { CONNECTION_OPTIONS } from '../../cli/output/help.js'
 
 const HELP_WIDTH = 110
 const CONNECTION_SECTION = new RegExp(`${CONNECTION_OPTIONS}\n(  .*\n)+`)
