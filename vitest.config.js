@@ -1,10 +1,10 @@
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
-import { parseCLI } from 'vitest/node'
+import { BaseSequencer, parseCLI } from 'vitest/node'
 import { CompiledTests } from './tools/lib/compiled-tests.mjs'
-import { CONVENTIONS, findTestFiles, ISOLATED, selectTests, TIERS } from './tools/lib/tiers.mjs'
+import { CONVENTIONS, findTestFiles, ISOLATED, LONGEST, selectTests, TIERS } from './tools/lib/tiers.mjs'
 
 const root = import.meta.dirname
 
@@ -22,8 +22,12 @@ const importSupport = (name) => import(pathToFileURL(join(root, 'dist/test/suppo
 const { WAIT } = await importSupport('wait.js')
 const { OmissionsReporter } = await importSupport('omissions-reporter.js')
 
+// Node 20 reads the certificates of this variable whenever it starts, which can triple its start-up time, and the tests
+// start many processes. Outside the full tier, only test/packages uses the network, and it restores the variable.
+const extraCerts = { NODE_EXTRA_CA_CERTS: '', HOLDFAST_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' }
+
 const settings = {
-  env: { HOLDFAST_TIER: tier },
+  env: { HOLDFAST_TIER: tier, ...(tier !== 'full' && extraCerts) },
   provide: { cases },
   setupFiles: [
     'dist/test/support/bytes-equality.js',
@@ -61,6 +65,18 @@ const reportOmissions = {
   },
 }
 
+/** Starts the longest files of each project first. The projects stay apart, because only files of one share a process. */
+class LongestFirstSequencer extends BaseSequencer {
+  async sort(files) {
+    const rankOf = ({ moduleId }) => {
+      const rank = LONGEST.indexOf(relative(root, moduleId))
+      return rank === -1 ? LONGEST.length : rank
+    }
+    const sorted = await super.sort(files)
+    return sorted.sort((a, b) => a.project.name.localeCompare(b.project.name) || rankOf(a) - rankOf(b))
+  }
+}
+
 // Every run has the first project, so the plugins that must run once go there.
 const projects = [
   { test: conventions, plugins: [compiledTests.loadPlugin(), compiledTests.watchPlugin(), reportOmissions] },
@@ -76,6 +92,7 @@ export default defineConfig({
     forceRerunTriggers: [join(root, '**/!(*.test).{ts,proto}')],
     // The projects do not inherit this setting, because `--maxWorkers` could not override it there.
     maxWorkers: availableParallelism() + spareWorkers,
+    sequence: { sequencer: LongestFirstSequencer },
     coverage: {
       include: ['dist/src/**/*.js', 'dist/cli/**/*.js'],
       exclude: ['**/generated/**'],

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
@@ -49,6 +49,11 @@ it('lists the files that exceed the budget of their own tier', () => {
     { path: 'd.test.ts', seconds: 1 },
   ])
   expect(lines).toEqual(['   61.0 s of 60 s  a.slow.test.ts', '   59.0 s of 10 s  c.test.ts'])
+})
+
+it('starts only files first that exist', async () => {
+  const { LONGEST } = await import(join(root, 'tools/lib/tiers.mjs'))
+  expect(LONGEST.filter((path: string) => !existsSync(join(root, path)))).toEqual([])
 })
 
 const TIER_WORDS = /isFullVolume|sampleSeeds|expensive\(|HOLDFAST_TIER|inject\('cases'/

@@ -68,6 +68,22 @@ function testFilesIn(folder) {
 }
 
 /**
+ * The files that take longest, from the longest down. They start first, so that no core is idle while one of them ends.
+ * Vitest knows no times in a new checkout, and would start them last, because their tables are in other files.
+ */
+export const LONGEST = [
+  'test/packages/packages.slow.test.ts',
+  'test/app/runtime/erasure/places.slow.test.ts',
+  'test/app/process/processes.slow.test.ts',
+  'test/app/user-code/simulated-table.slow.test.ts',
+  'test/cli/backup-process.slow.test.ts',
+  'test/cli/dev-process.slow.test.ts',
+  'test/app/runtime/workflows/restored-keys/table.slow.test.ts',
+  'test/examples/access.slow.test.ts',
+  'test/app/http/help-desk.slow.test.ts',
+]
+
+/**
  * Files that get a process of their own. All others share one process per core, because loading the code and warming up
  * the JIT compiler takes longer than most files' tests.
  */
