@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by .ci/run and .ci/full: installs the Debian packages that the tests need.
+# Sourced by .ci/run and .ci/full: installs the Debian packages that the tests need, and builds the checkout.
 
 python_with_grpc() {
   local candidate
@@ -45,4 +45,9 @@ prepare_machine() {
   export HOLDFAST_NO_SKIP="${HOLDFAST_NO_SKIP:-1}"
   HOLDFAST_PYTHON="$(python_with_grpc || true)"
   export HOLDFAST_PYTHON
+
+  # With this variable, the npm scripts of the stages do not build again.
+  npm run -s build || exit
+  HOLDFAST_BUILT_CHECKOUT=$(pwd -P)
+  export HOLDFAST_BUILT_CHECKOUT
 }

@@ -5,6 +5,7 @@
 names=()
 budgets=()
 commands=()
+lanes=()
 
 # Holds a file for each stage that has passed, with the fingerprint of the code that it checked.
 passed_folder="dist/ci/$(basename "$0")"
@@ -14,6 +15,15 @@ stage() {
   names+=("$1")
   budgets+=("$2")
   commands+=("$(printf '%q ' "${@:3}")")
+  lanes+=(foreground)
+}
+
+# background_stage NAME BUDGET_SECONDS COMMAND...
+# Such stages run beside the others at a low priority, and so use the cores that those leave idle. They may run ten
+# times slower than usual, so they must not depend on real time.
+background_stage() {
+  stage "$1" "$2" nice -n 10 "${@:3}"
+  lanes[${#lanes[@]} - 1]=background
 }
 
 usage() {
@@ -58,16 +68,15 @@ summary_line() {
   if [ "$3" -gt "$4" ]; then printf '  over budget'; fi
 }
 
-# run_selected RESUMES NAME...
-run_selected() {
-  local resumes=$1 summary=() failed=() total_budget=0 all_started=$SECONDS
-  local at name code started result
+# run_lane LANE
+# Runs the selected stages of a lane one after another, and leaves the summary line of each in the folder $results.
+run_lane() {
+  local at name started result
   for at in "${!names[@]}"; do
     name=${names[at]}
-    is_among "$name" "${@:2}" || continue
-    code=$(fingerprint)
+    if [ "${lanes[at]}" != "$1" ] || ! is_among "$name" "${selected[@]}"; then continue; fi
     if $resumes && has_passed "$name" "$code"; then
-      summary+=("skipped $name, which has already passed")
+      echo "skipped $name, which has already passed" >"$results/$name"
       continue
     fi
 
@@ -80,13 +89,39 @@ run_selected() {
       echo "$code" >"$passed_folder/$name"
     else
       result=FAILED
-      failed+=("$name")
     fi
-    summary+=("$(summary_line "$result" "$name" $((SECONDS - started)) "${budgets[at]}")")
-    total_budget=$((total_budget + budgets[at]))
+    summary_line "$result" "$name" $((SECONDS - started)) "${budgets[at]}" >"$results/$name"
   done
+}
 
-  printf '%s\n' '=== stages' "${summary[@]}" "$(summary_line '' total $((SECONDS - all_started)) "$total_budget")"
+# The output of the background lane comes last, so that it is not mixed with that of the other stages.
+run_lanes() {
+  local background
+  run_lane background >"$results/background.log" 2>&1 &
+  background=$!
+  # The stages handle Ctrl-C and exit normally, so Bash would otherwise go on to the next one.
+  trap 'kill "$background" 2>/dev/null; exit 130' INT
+  run_lane foreground
+  wait "$background"
+  cat "$results/background.log"
+}
+
+# summarize TOTAL_SECONDS
+# Fails if a stage has failed, or has ended without a result.
+summarize() {
+  local failed=() total_budget=0 at name line
+  echo '=== stages'
+  for at in "${!names[@]}"; do
+    name=${names[at]}
+    is_among "$name" "${selected[@]}" || continue
+    line=$(cat "$results/$name")
+    echo "$line"
+    if [[ $line == skipped* ]]; then continue; fi
+    if [[ $line != ok* ]]; then failed+=("$name"); fi
+    if [ "${lanes[at]}" = foreground ]; then total_budget=$((total_budget + budgets[at])); fi
+  done
+  # Background stages add no time, unless they are the only ones.
+  if [ "$total_budget" -gt 0 ]; then printf '%s\n' "$(summary_line '' total "$1" "$total_budget")"; fi
   if [ "${#failed[@]}" -gt 0 ]; then
     echo "To repeat the failed stages: $0 ${failed[*]}"
     return 1
@@ -94,7 +129,7 @@ run_selected() {
 }
 
 run_stages() {
-  local resumes=false selected=() argument
+  local resumes=false selected=() argument code started
   for argument in "$@"; do
     case "$argument" in
       -h | --help)
@@ -117,8 +152,13 @@ run_stages() {
   done
   if [ "${#selected[@]}" -eq 0 ]; then selected=("${names[@]}"); fi
 
-  # The stages handle Ctrl-C and exit normally, so Bash would otherwise go on to the next one.
   trap 'exit 130' INT
+  # All stages check the code that is built now, even if it is edited while they run.
+  code=$(fingerprint)
   prepare_machine
-  run_selected "$resumes" "${selected[@]}"
+  started=$SECONDS
+  results=$(mktemp -d)
+  trap 'rm -rf "$results"' EXIT
+  run_lanes
+  summarize $((SECONDS - started))
 }

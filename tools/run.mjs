@@ -212,9 +212,12 @@ if (task === undefined) {
   for (const [known, { about }] of Object.entries(tasks)) console.error(`  ${known.padEnd(16)} ${about}`)
   process.exit(2)
 }
-await withLock(join(root, 'dist', '.lock'), async () => {
-  await install(root)
-  await build(root)
-})
+// The CI scripts build once. Another build would replace files under the stages that run at the same time.
+if (process.env.HOLDFAST_BUILT_CHECKOUT !== root) {
+  await withLock(join(root, 'dist', '.lock'), async () => {
+    await install(root)
+    await build(root)
+  })
+}
 const code = await start(task, args)
 if (code !== null) process.exitCode = code

@@ -64,6 +64,25 @@ describe('a CI script', () => {
   })
 })
 
+describe('a background stage', () => {
+  /** The stage `early` is declared first, but can end only after stage b has started. */
+  function declareEarly(command: string): void {
+    const early = `background_stage early 100 timeout 60 sh -c 'until [ -e b-started ]; do sleep 0.1; done; ${command}'`
+    writeFileSync(join(folder, 'ci'), SCRIPT.replace('stage a', `${early}\nstage a`))
+  }
+
+  it('runs beside the others, and its output comes after theirs', () => {
+    declareEarly('echo ran e')
+    expect(ci([], 'touch b-started')).toMatchObject({ status: 0, ran: ['a', 'b', 'c', 'e'] })
+  })
+
+  it('fails the script if it fails', () => {
+    declareEarly('false')
+    const stdout = expect.stringMatching(/FAILED +early .*failed stages: ci early\n$/s)
+    expect(ci([], 'touch b-started')).toMatchObject({ status: 1, stdout })
+  })
+})
+
 describe('--resume', () => {
   it('repeats only a stage whose latest run failed', () => {
     ci([])
