@@ -17,6 +17,7 @@ const STATE_PER_COPY = {
     'lastSession',
     'pendingLookups',
     'processRegistry',
+    'sharedByClient',
     'subscriptions',
     'sweepers',
   ],

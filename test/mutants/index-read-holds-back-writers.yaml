@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/client/scans/at-version.ts
     text: |-
-      { ...rowScanOf(query), at }, FOLLOWER
+      keysOnly: false, at }, FOLLOWER
     replacement: |-
-      rowScanOf(query), {}
+      keysOnly: false }, {}

@@ -11,9 +11,8 @@ import { HoldfastClient } from '../holdfast.js'
 import type { Holdfast } from '../types.js'
 import { countRows } from './count.js'
 import { mapRanges } from './ranges.js'
-import { rowScanOf, scanRows } from './scan.js'
+import { type RowScan, scanRows } from './scan.js'
 import { type SpanOptions, storedSpan } from './spans.js'
-import type { ScanQuery } from './types.js'
 
 /** A follower read advances the clock of its range to the client's `seen`, so no later write can get a lower version. */
 const FOLLOWER = { weak: { kind: 'follower' } } as const
@@ -37,15 +36,19 @@ export async function latestVersionOf(db: Holdfast, span: SpanOptions): Promise<
   return core.seen
 }
 
-/** Yields the stored rows of a scan as of a version, in pages. It visits only the ranges that it needs. */
-export function scanAtVersion(db: Holdfast, query: ScanQuery, at: Version): AsyncIterable<readonly Row[]> {
+/** Yields the rows of a span of stored keys as of a version, in pages. It visits only the ranges that it needs. */
+export function scanAtVersion(
+  db: Holdfast,
+  scan: Span & Pick<RowScan, 'reverse' | 'limit'>,
+  at: Version,
+): AsyncIterable<readonly Row[]> {
   const core = HoldfastClient.coreOf(db)!
   core.see(at)
-  return scanRows(core, { ...rowScanOf(query), at }, FOLLOWER)
+  return scanRows(core, { ...scan, keysOnly: false, at }, FOLLOWER)
 }
 
-export function countAtVersion(db: Holdfast, span: SpanOptions, at: Version): Promise<number> {
+export function countAtVersion(db: Holdfast, { start, end }: Span, at: Version): Promise<number> {
   const core = HoldfastClient.coreOf(db)!
   core.see(at)
-  return countRows(core, { ...rowScanOf(span), at }, FOLLOWER)
+  return countRows(core, { start, end, reverse: false, keysOnly: true, at }, FOLLOWER)
 }

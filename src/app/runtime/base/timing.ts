@@ -38,17 +38,17 @@ function isTransient(error: unknown): error is HoldfastError {
 }
 
 /** Wraps a job so that it never runs concurrently with itself. All calls made during one run share the next run. */
-export function coalesced(job: () => Promise<void>): () => Promise<void> {
-  let last: Promise<void> = Promise.resolve()
-  let isQueued = false
+export function coalesced<T = void>(job: () => Promise<T>): () => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve()
+  let queued: Promise<T> | null = null
   const run = () => {
-    isQueued = false
+    queued = null
     return job()
   }
   return () => {
-    if (!isQueued) last = last.then(run, run)
-    isQueued = true
-    return last
+    queued ??= last.then(run, run)
+    last = queued
+    return queued
   }
 }
 

@@ -1,8 +1,9 @@
-import { expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { Activation } from '../../../../src/app/runtime/owner/activation.js'
 import { EntityEntries } from '../../../../src/app/runtime/owner/indexes/entity-entries.js'
+import { currentIndexVersion } from '../../../../src/app/runtime/storage/indexes/read.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { LockQueue } from '../../../../src/store/replicas/requests/transactions/lock-queue.js'
 import { simulate } from '../../../../src/testing/index.js'
@@ -80,6 +81,56 @@ it('a page loads no entity, and reads the same rows however many entities there 
   }
   await cluster.run(scenario, { timeout: '1h' })
 })
+
+describe('the requests and rows of pages of 20', () => {
+  const page = ({ host }: Site) => host.index(Auction, 'byPrice').scanPage({ limit: 20 })
+  const command = ({ host }: Site) => host.entity(Auction, 'a0').edit({ visits: 1 })
+
+  /** Counts the host's scans of the type. Its shards are in one range, so one request finds a version. */
+  async function costOf({ host }: Site, read: () => Promise<unknown>) {
+    const scans = vi.spyOn(HoldfastClient.coreOf(host.db)!, 'scanPage')
+    await read()
+    const pages = scans.mock.settledResults.filter((_, at) => scans.mock.calls[at]![0].start.includes('auction'))
+    scans.mockRestore()
+    return { requests: pages.length, rows: pages.reduce((sum, { value }) => sum + value.count, 0) }
+  }
+
+  it.each([
+    { name: 'one page after a command', before: command, pages: 1, requests: 3, rows: 21 + SHARDS },
+    { name: 'one page after another page', before: page, pages: 1, requests: 2, rows: 21 },
+    { name: '50 concurrent pages', before: command, pages: 50, requests: 50 + 2, rows: 50 * 21 + SHARDS },
+  ])('$name', ({ before, pages, requests, rows }) =>
+    withSite(Auction, async (site) => {
+      await openAuctions(site.host, 30)
+      await site.host.index(Auction, 'byPrice').ready()
+      await site.cluster.clock.sleep(300)
+      await before(site)
+      const read = () => Promise.all(Array.from({ length: pages }, () => page(site)))
+      expect(await costOf(site, read)).toEqual({ requests, rows })
+    }),
+  )
+})
+
+it('a read does not take its version from a probe that was already in flight', () =>
+  withSite(Auction, async ({ cluster, host }) => {
+    await openAuctions(host, 1)
+    await host.index(Auction, 'byPrice').ready()
+    const { db } = cluster
+    const core = HoldfastClient.coreOf(db)!
+    const scanPage = core.scanPage.bind(core)
+    vi.spyOn(core, 'scanPage').mockImplementationOnce(async (request) => {
+      const reply = await scanPage(request)
+      await cluster.clock.sleep(200)
+      return reply
+    })
+    const type = { app: APP, type: 'auction', shards: SHARDS }
+    const slow = currentIndexVersion(db, type)
+    await cluster.clock.sleep(50)
+    await host.entity(Auction, 'a0').edit({ price: 7 })
+    const entry = await host.db.getEntry(indexKeys.entry(type, 3, 7, 'a0'))
+    expect(await currentIndexVersion(db, type)).toBeGreaterThanOrEqual(entry!.version)
+    expect(await slow).toBeLessThan(entry!.version)
+  }))
 
 it('a build keeps one page of entities in memory for each shard', () =>
   withSite(Unindexed, async ({ app, host }) => {

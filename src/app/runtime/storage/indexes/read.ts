@@ -3,10 +3,11 @@
  *
  * Each shard of the entity type writes its own entities' entries, and a *readiness* row once they are complete. A read
  * counts the readiness rows at the same version at which it reads the entries. So a page never comes from a partly
- * filled index.
+ * filled index. Concurrent reads share that count, and the request for their version.
  */
 import { decodeKey } from '../../../../client/data/keys.js'
 import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
+import { storedSpan } from '../../../../client/scans/spans.js'
 import type { RowPage } from '../../../../client/tables/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { notFound } from '../../../../common/base/arguments.js'
@@ -28,6 +29,7 @@ import type { IndexSelector } from '../../base/messages.js'
 import type { Directory } from '../../routing/directory.js'
 import type { StoredEntityType } from '../inspect/lists.js'
 import { IndexCursors } from './cursor.js'
+import { sharedReadsOf } from './shared-reads.js'
 import { describeNotReady, readIndexStatuses } from './status.js'
 
 const PAGE_BYTES_TARGET = 512 * 1024
@@ -75,8 +77,9 @@ export async function resolveIndex(directory: Directory, type: string, selector:
  * hold the type's shards.
  */
 export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredEntityType): Promise<Version> {
-  const last = keys.shardRecord({ app, type, number: shards - 1 })
-  return latestVersionOf(db, { start: keys.shardRecord({ app, type, number: 0 }), end: [...last, null] })
+  const start = keys.shardRecord({ app, type, number: 0 })
+  const end = [...keys.shardRecord({ app, type, number: shards - 1 }), null]
+  return sharedReadsOf(db).currentVersion(`${app}/${type}/${shards}`, () => latestVersionOf(db, { start, end }))
 }
 
 /** Returns the spans on which the result of a query depends. */
@@ -103,7 +106,7 @@ export async function readIndexPage(
 /** @throws IndexNotReadyError if the index was incomplete at this version. */
 export async function countIndex(db: Holdfast, stored: IndexLocation, query: AnyQuery, at: Version): Promise<number> {
   checkQuery(query)
-  const { entries } = indexSpans(stored, query)
+  const entries = spanOf(stored, query)
   await expectReady(db, stored, at)
   return countAtVersion(db, entries, at)
 }
@@ -120,7 +123,7 @@ async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at
   const cursors = new IndexCursors(stored, stored.index)
   const { start, end } = cursors.unread(spanOf(stored, query), query)
   // One more row shows whether another page follows.
-  const scan = { start: decodeKey(start), end: decodeKey(end), reverse, limit: limit + 1 }
+  const scan = { start, end, reverse, limit: limit + 1 }
   const rows: AnyIndexRow[] = []
   let bytes = 0
   let lastKey = '' as Key
@@ -137,8 +140,9 @@ async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at
 }
 
 async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Promise<void> {
-  const { type, index, shards } = stored
-  const readyShards = await countAtVersion(db, indexSpans(stored, {}).readiness, at)
+  const { app, type, index, shards } = stored
+  const count = () => countAtVersion(db, storedSpan({ prefix: indexKeys.readiness({ app, type }, index.id) }), at)
+  const readyShards = await sharedReadsOf(db).readyShards(`${app}/${type}/${index.id}`, at, count)
   if (readyShards === shards) return
   const status = (await readIndexStatuses(db, stored)).find(({ id }) => id === index.id)
   if (status !== undefined) throw new IndexNotReadyError(describeNotReady(type, { ...status, readyShards }))
