@@ -273,6 +273,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Calls to suspended entities fail. See `holdfast entity list TYPE --suspended`.
+      - alert: HoldfastEntitiesNearLimit
+        expr: sum by (app, type) (holdfast_host_large_entities) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Entities have passed half of a size limit, at which their commands will fail. See `holdfast entity list TYPE --failing`.
       - alert: HoldfastDeadLetters
         expr: sum by (app, type) (holdfast_host_dead_letters) > 0
         for: 2m

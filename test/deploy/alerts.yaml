@@ -388,6 +388,14 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_host_large_entities{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_large_entities{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastEntitiesNearLimit",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_host_dead_letters{app="bad"}', values: 1x30 }
       - { series: 'holdfast_host_dead_letters{app="good"}', values: 0x30 }
     promql_expr_test:

@@ -18,8 +18,8 @@ export interface AttentionItem {
   readonly repair?: { readonly label: string; readonly url: string } | undefined
 }
 
-/** These may pass without an operator. */
-const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'unchecked']
+/** These may pass without an operator, or do no harm yet. */
+const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'size', 'unchecked']
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
@@ -28,6 +28,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   tick: 'Inspect and retry',
   presence: 'Inspect and retry',
   load: 'Inspect and retry',
+  size: 'Show the entities',
   suspended: 'Inspect and resume',
   outbox: 'Show the senders',
   deadLetter: 'Resend or discard',
@@ -178,6 +179,7 @@ function repairUrl({ kind, app, type, id }: Problem): string {
     case 'tick':
     case 'presence':
     case 'load':
+    case 'size':
     case 'suspended':
     case 'outbox':
       return urlOf(PATHS.entities, { app, type, only: kind })

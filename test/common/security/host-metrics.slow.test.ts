@@ -29,6 +29,7 @@ it('a host reports calls, tasks, and stored work that needs attention', async ()
   await host.start(waiting, true)
   await host.entity(List, 'c').ring('bomb', 0)
   await host.entity(List, 'a').tell('b', 'reject', [1, 2])
+  await host.entity(List, 'large').add('x'.repeat(500_000))
   for (const id of ['a', 'b', 'c']) await host.entity(Box, id).add()
   await fixture.root.put(keys.index({ app: 'app', type: 'list', number: 0 }, 'suspended', 'not in memory'), null)
   const expected = [
@@ -40,6 +41,7 @@ it('a host reports calls, tasks, and stored work that needs attention', async ()
     'task_attempts_total{task="fails@1",outcome="failed"} 1',
     'runs_stuck{workflow="waiting"} 1',
     'dead_letters{type="list"} 2',
+    'large_entities{type="list"} 1',
     'failing_timers{type="list"} 1',
     'suspended_entities{type="list"} 1',
     'consumer_lag_commits{consumer="audit"} 3',

@@ -535,6 +535,16 @@ describe('the console', () => {
     expect(await page(id)).toContain('Waiting for the limit once-a-day')
   })
 
+  it.each(['/', '/entities/shop/list?only=size', '/entities/shop/list/entity?id=large'])(
+    'warns at %s of an entity that has passed half of a limit',
+    async (path) => {
+      await shop.entity(List, 'large').add('x'.repeat(500_000))
+      onTestFinished(() => shop.deleteEntity(List, 'large').then(() => {}))
+      const page = async () => (await fetch(new URL(path, running.url))).text()
+      await expect.poll(page, WAIT).toContain('its state has reached 50% of the limit of 900 KiB')
+    },
+  )
+
   it('listens only on loopback', async () => {
     expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)
   })

@@ -3,7 +3,7 @@ import { EntryCache } from './indexes/entries.js'
 import type { ReducerCost } from './isolation/draft.js'
 import { FrozenState } from './isolation/frozen-state.js'
 import type { Snapshot } from './rows.js'
-import { decode, encodeStrictly } from './values.js'
+import { decode, encode, encodeStrictly } from './values.js'
 
 /** A state as it was loaded, before its migration. */
 export interface UnmigratedState {
@@ -58,6 +58,11 @@ export class EntityState {
   get indexEntries(): EntryCache {
     this.#indexEntries ??= new EntryCache(this)
     return this.#indexEntries
+  }
+
+  /** Returns the encoded size of the state between two steps. A packed state stays packed. */
+  measureBytes(): number {
+    return (this.#encoded ?? encode(this.#decoded)).length
   }
 
   /** The copy for views, or null if `startFrozenCopy` has not been called since the state was decoded or replaced. */

@@ -248,6 +248,17 @@ export class EntityMachine {
     return this.#state.frozen?.hasCopy ? 2 * bytes : bytes
   }
 
+  /** An upper bound of `measureStateBytes` that costs nothing. */
+  get stateBytesMax(): number {
+    return this.#log.snapshots.stateBytesMax
+  }
+
+  /** Encodes what counts toward the limit of the state, and returns its size. */
+  measureStateBytes(): number {
+    const { timers, present } = this.#pending
+    return this.#state.measureBytes() + encode([Array.from(timers, toStoredTimer), [...present]]).length
+  }
+
   /** Saves memory by keeping the state only in encoded form, until it is next needed. */
   pack(): void {
     try {

@@ -18,7 +18,7 @@
  * | `[S, ['erasedRuns'], hashedId]` | null: an entity or run with this id was erased since `frozenRuns` was set |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
- * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
+ * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress, or is near a size limit |
  * | `[S, ['live'], id]` | `Checkpoint`: the entity's live state, which each checkpoint overwrites |
  * | `[S, ['live'], id, 'origin']` | `LiveOrigin`: how the live state began |
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
@@ -216,17 +216,20 @@ export interface Suspension {
   readonly quarantined?: readonly QuarantinedInput[]
 }
 
-/** A timer, tick or presence handler that throws, a receiver that does not take messages, or a state that the code cannot load. */
-export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load'
+/**
+ * A timer, tick or presence handler that throws, a receiver that does not take messages, or a state that the code cannot
+ * load. `size` is only a warning, that the entity has passed half of a limit.
+ */
+export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load' | 'size'
 
 /** Why an entity cannot make progress. See `FailureIndex`. */
 export interface EntityFailure {
   readonly kind: FailureKind
-  /** The name of the timer or caller, or the receiver as `type/id`. It is empty for a tick or a load. */
+  /** The name of the timer or caller, the receiver as `type/id`, or the large part. It is empty for a tick or a load. */
   readonly subject: string
   /** The oldest message that waits for the receiver. */
   readonly messageId?: string
-  /** When the timer was due, the message was sent, or the first load failed. */
+  /** When the timer was due, the message was sent, the first load failed, or the size was first reported. */
   readonly since: number
   readonly error: string
   readonly stack?: string

@@ -31,6 +31,11 @@ export class SnapshotSchedule implements ReducerCost {
     return this.#snapshotBytes
   }
 
+  /** An upper bound of the size that a snapshot would have now. */
+  get stateBytesMax(): number {
+    return this.#snapshotBytes + this.#commitBytes + this.addedBytes
+  }
+
   /** Whether the last commit is known to have a snapshot. */
   get isUpToDate(): boolean {
     return this.#commitBytes === 0

@@ -28,6 +28,7 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   task_slots: ['Concurrency limit of a task on this host', 'task'],
   tasks_queued: ['Task attempts that wait for a free slot on any host', 'task'],
   suspended_entities: ['Suspended entities', 'type'],
+  large_entities: ['Entities that have passed half of a size limit', 'type'],
   dead_letters: ['Dead-lettered messages, by the type of their sender', 'type'],
   runs_running: ['Workflow runs with the status running', 'workflow'],
   runs_stuck: ['Workflow runs with the status stuck', 'workflow'],

@@ -17,6 +17,7 @@ export type MemoryGauge =
 /** Gauges that are read from the store. */
 export type StoredGauge =
   | 'suspended_entities'
+  | 'large_entities'
   | 'dead_letters'
   | 'runs_running'
   | 'runs_stuck'

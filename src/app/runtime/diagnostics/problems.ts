@@ -5,6 +5,7 @@
  *
  * The less obvious kinds of problem:
  * - `tick`, `presence`: the periodic update of a real-time entity, or its handler for users who come and go, throws.
+ * - `size`: an entity still works, but has passed half of a limit on its state or its index entries.
  * - `suspended`: an entity was stopped because its code did not return.
  * - `outbox`: an entity's messages cannot be delivered. A `deadLetter` is a message that has failed for good.
  * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
@@ -24,6 +25,7 @@ import {
   type Suspension,
   shardNumber,
 } from '../../model/entity/rows.js'
+import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
 import { describeNotReady, readIndexStatuses } from '../storage/indexes/status.js'
 import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'
@@ -46,6 +48,7 @@ const NAMES = {
   tick: ['entity with a failing tick', 'entities with failing ticks'],
   presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
   load: ['entity that cannot be loaded', 'entities that cannot be loaded'],
+  size: ['entity near a size limit', 'entities near a size limit'],
   suspended: ['suspended entity', 'suspended entities'],
   outbox: ['blocked outbox', 'blocked outboxes'],
   deadLetter: ['dead letter', 'dead letters'],
@@ -97,6 +100,7 @@ const CHECKS: Record<EntityCategory, readonly Check[]> = {
     findBlockedIndexes,
     ...COMMON_CHECKS,
     findDeadLetters,
+    findFailures('size'),
   ],
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
@@ -167,7 +171,9 @@ function findFailures(kind: FailureKind): Check {
     const first = count === 0 ? undefined : await firstOf(listFailures(db, type, kind))
     if (first === undefined) return []
     // A shard records only a limited number of failures, so there may be more if one has reached that limit.
-    const isPartial = records.some((record) => sum(Object.values(record?.failures ?? {})) >= COUNTED_ROWS_MAX)
+    const isFull = ({ failures = {} }: ShardRecord) =>
+      sum(Object.values(failures)) >= COUNTED_ROWS_MAX || (kind === 'size' && (failures.size ?? 0) >= LARGE_ENTITIES_MAX)
+    const isPartial = records.some((record) => record !== undefined && isFull(record))
     return [{ kind, count, isPartial, id: first.id, cause: describeEntityFailure(first.failure) }]
   }
 }

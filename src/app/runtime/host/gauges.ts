@@ -77,11 +77,13 @@ export class HostGauges implements GaugeSource {
     const { definitions, ports } = this.#owner
     const { type } = shard
     const suspended = ['suspended_entities', await this.#count(shard, 'suspended'), type] as const
+    const record = await ports.db.get<ShardRecord>(keys.shardRecord(shard))
     if (definitions.get(type)?.category !== 'workflow') {
       const limits = type === LIMITER.type ? await this.#readLimits(shard) : []
-      return [suspended, ['dead_letters', await this.#count(shard, 'deadLetters'), type], ...limits]
+      const deadLetters = ['dead_letters', await this.#count(shard, 'deadLetters'), type] as const
+      return [suspended, deadLetters, ['large_entities', record?.failures?.size ?? 0, type], ...limits]
     }
-    const { running = 0, stuck = 0 } = (await ports.db.get<ShardRecord>(keys.shardRecord(shard)))?.counts ?? {}
+    const { running = 0, stuck = 0 } = record?.counts ?? {}
     return [suspended, ['runs_running', running, type], ['runs_stuck', stuck, type]]
   }
 

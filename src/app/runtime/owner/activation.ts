@@ -41,6 +41,7 @@ import { EntityOutbox } from './outbox.js'
 import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import type { HostServices, ShardServices } from './services.js'
+import type { SizeWarnings } from './size-warnings.js'
 import { StepRunner } from './step-runner.js'
 import { EntityTimers } from './timers.js'
 import { EntityWatchers } from './watch/entity-watchers.js'
@@ -56,6 +57,7 @@ export interface ParentShard extends ShardServices {
   readonly driver: ShardDriver<Activation> | null
   readonly activations: ReadonlyMap<string, Activation>
   readonly failures: FailureIndex
+  readonly sizeWarnings: SizeWarnings
   readonly indexes: ShardIndexes
   readonly presenceSweeper: PresenceSweeper
   readonly ticker: Ticker
@@ -272,6 +274,7 @@ export class Activation implements ActiveEntity {
     shard.commits.afterCommit(() => this.#onStepCommitted(step))
     this.#watchers?.record(machine, step, author)
     if (step.commit.deleted) this.live?.onDeleted(step.revision)
+    shard.sizeWarnings.check({ machine, live: this.live })
     this.live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)
   }
@@ -398,6 +401,7 @@ export class Activation implements ActiveEntity {
     this.#watchers?.sweep(nowMs, retained)
     if (this.#watchers?.isEmpty) this.#watchers = null
     this.live?.views.watchers.sweep(nowMs, retained)
+    this.shard.sizeWarnings.sweep(this)
 
     const { quarantine } = this.guard
     if (this.#phase.kind === 'failed' && (wasUsed || this.#phase.isProvisional)) {
@@ -456,6 +460,7 @@ export class Activation implements ActiveEntity {
     this.#maybeOpenOutbox(machine)
     shard.failures.onProgress(key.id, machine.pending)
     this.#entries.reconcile(machine)
+    shard.sizeWarnings.check(this)
     shard.host.memory.grow(0, this.bytes)
     // An aborted step cannot write a snapshot, so a series of them would make each reload longer than the last.
     const snapshot = isReload ? machine.maybeCatchUpSnapshot(shard.nowMs()) : null

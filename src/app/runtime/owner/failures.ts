@@ -1,4 +1,5 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
+import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
 import type { PendingWork } from '../../model/entity/pending-work.js'
 import type { PresenceChange } from '../../model/entity/presence.js'
 import {
@@ -22,7 +23,7 @@ const TEXT_LENGTH_MAX = 1_500
 /**
  * Stores why the entities of a shard cannot make progress. A timer or another background handler that fails commits
  * nothing, so the log does not show the failure. The shard record counts the failing entities, so that a reader finds
- * them without visiting the others (decision 0089).
+ * them without visiting the others (decision 0089). The warnings of `SizeWarnings` are stored in the same way.
  *
  * The rows are only for operators. No decision of a host depends on them.
  */
@@ -36,9 +37,10 @@ export class FailureIndex {
 
   /**
    * Takes over the rows that earlier owners have written. It calls `recheck` with the id of each failing entity. That
-   * must make the entity call `onProgress`, which removes the failures that have ended meanwhile.
+   * must make the entity call `onProgress`, which removes the failures that have ended meanwhile. An entity that only
+   * has size warnings need not be loaded for that.
    */
-  load(recheck: (id: string) => void): void {
+  load(recheck: (id: string, options: { needsLoad: boolean }) => void): void {
     const shard = this.#shard
     if (shard.fence.summary.lastCommitAt === 0) return
     const read = async () => {
@@ -57,7 +59,7 @@ export class FailureIndex {
       // Whether onConnect or onDisconnect is due depends on the open sockets, which only the earlier owner knew. If such
       // a handler is still due and still fails, it is reported again.
       for (const [id, failures] of rows) this.#remove(id, (each) => each.kind === 'presence' && failures.includes(each))
-      for (const id of rows.keys()) recheck(id)
+      for (const [id, failures] of rows) recheck(id, { needsLoad: failures.some(({ kind }) => kind !== 'size') })
     }
     shard.read(read, { done, failed: shard.end })
   }
@@ -96,6 +98,17 @@ export class FailureIndex {
     const since = this.#failures.get(id)?.find(({ kind }) => kind === 'load')?.since ?? this.#shard.nowMs()
     const failure: EntityFailure = { kind: 'load', subject: '', since, ...textsOf(error), error: clip(error.message) }
     this.#report(id, failure)
+  }
+
+  onNearLimit(id: string, part: string, text: string): void {
+    const failures = this.#failures.get(id)
+    if (failures === undefined && (this.#shard.fence.summary.failures?.size ?? 0) >= LARGE_ENTITIES_MAX) return
+    const since = failures?.find(({ kind, subject }) => kind === 'size' && subject === part)?.since
+    this.#report(id, { kind: 'size', subject: part, since: since ?? this.#shard.nowMs(), error: text })
+  }
+
+  onFarFromLimit(id: string, part: string): void {
+    if (this.#failures.has(id)) this.#remove(id, ({ kind, subject }) => kind === 'size' && subject === part)
   }
 
   /**
@@ -156,7 +169,7 @@ function isPending(
 ): boolean {
   // The *tick* of a game loop runs only while callers are *present*, which means that they watch the entity.
   if (kind === 'tick') return present.size > 0
-  if (kind === 'presence') return true
+  if (kind === 'presence' || kind === 'size') return true
   if (kind === 'timer') return timers.dueMsOf(subject) === since
   return kind === 'outbox' && messages.has(messageId!)
 }

@@ -32,6 +32,7 @@ import { CommitBatcher } from './commit-batcher.js'
 import type { ShardDriver } from './driver.js'
 import { eraseHistory } from './erasure/history.js'
 import { exclusively } from './erasure/rows.js'
+import { SizeWarnings } from './size-warnings.js'
 import { FailureIndex } from './failures.js'
 import { Fence } from './fence.js'
 import { IndexBuilder } from './indexes/builder.js'
@@ -72,6 +73,7 @@ export class Shard implements ParentShard {
   readonly storedIds: StoredIds
   readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
+  readonly sizeWarnings: SizeWarnings = new SizeWarnings(this)
   readonly indexes: ShardIndexes = new ShardIndexes(this, () => this.indexBuilder.wake())
   readonly indexBuilder: IndexBuilder
   readonly ticker: Ticker = new Ticker(this)
@@ -143,7 +145,7 @@ export class Shard implements ParentShard {
       this.indexes.followCatalog()
       this.#startReads()
       this.scheduleFromTimerIndex()
-      this.failures.load((id) => this.#recheckFailures(id))
+      this.failures.load((id, options) => this.#recheckFailures(id, options))
       if (!this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
       this.driver?.start()
     }
@@ -407,10 +409,12 @@ export class Shard implements ParentShard {
   }
 
   /** An entity that is not in memory checks its failures when the alarm loads it. */
-  #recheckFailures(id: string): void {
+  #recheckFailures(id: string, { needsLoad }: { needsLoad: boolean }): void {
     const activation = this.activations.get(id)
-    if (activation === undefined) this.setAlarm(id, 0)
-    else if (activation.machine !== null) this.failures.onProgress(id, activation.machine.pending)
+    if (activation === undefined && needsLoad) this.setAlarm(id, 0)
+    if (activation === undefined || activation.machine === null) return
+    this.failures.onProgress(id, activation.machine.pending)
+    this.sizeWarnings.check(activation)
   }
 
   /** The shard was last claimed by a newer version of the type. This host may take it only if no host runs that one. */

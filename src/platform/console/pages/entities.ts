@@ -40,6 +40,11 @@ const PROBLEM_LISTS = {
     advice: 'Messages are retried until they are delivered. Repair the receiver, or discard them.',
     button: null,
   },
+  size: {
+    title: 'Large entities',
+    advice: 'They work until they reach the limit. After a deploy that shrinks them, each is measured again at its next use.',
+    button: null,
+  },
   suspended: {
     title: 'Suspensions',
     advice: 'Nothing runs in a suspended entity. Deploy a fix, and then resume it.',
@@ -98,7 +103,7 @@ async function problemEntitiesPage(request: ConsoleRequest): Promise<Page> {
   const params = { app: stored.app, type: stored.type, only, after: request.optional('after') }
   const page = await (only === 'suspended' ? readSuspended(request, stored) : readFailing(request, stored, only))
   // Runs and the other built-in types depend on their messages.
-  const mayDiscard = stored.category === 'entity' || stored.category === 'consumer'
+  const mayDiscard = only === 'outbox' && (stored.category === 'entity' || stored.category === 'consumer')
   const rows = page.rows.map(({ id, since, cause, subject }) => [
     entityLink(stored, id),
     time(since),

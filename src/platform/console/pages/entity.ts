@@ -123,6 +123,7 @@ function suspensionNote(params: EntityParams, suspension: StoredEntity['suspensi
 
 function failureNote(params: EntityParams, failure: EntityFailure): Content {
   const { kind, subject, since, stack } = failure
+  if (kind === 'size') return note('warn', html`<div class="sentence">${describeEntityFailure(failure)}</div>`)
   const receivers = [subject, subject.split('/', 1)[0]!]
   return note('bad', [
     html`<div class="sentence">${describeEntityFailure(failure)}</div>`,
@@ -163,7 +164,8 @@ async function readLastDeadLetterError({ db }: ConsoleRequest, { shard, id }: En
 
 /** A failure that is still going on is more recent than any failed command. */
 function lastError(params: EntityParams, latest: readonly HistoryRow[], failures: readonly EntityFailure[]): Content {
-  if (failures.length > 0) return failures.at(-1)!.error
+  const ongoing = failures.findLast(({ kind }) => kind !== 'size')
+  if (ongoing !== undefined) return ongoing.error
   for (const { revision, commit } of latest) {
     const isCommand = commit.cause.kind === 'call' && !commit.cause.call.name.startsWith(':')
     if (!isCommand || commit.outcome === undefined || !('failed' in commit.outcome)) continue

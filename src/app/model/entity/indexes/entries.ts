@@ -8,6 +8,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { hasMissingValue, keyValues } from '../../../../common/base/index-keys.js'
 import { encodeTuple } from '../../../../common/base/tuple.js'
 import { DeltaTag } from '../delta/format.js'
+import { highestUsage, type Usage } from '../usage.js'
 import { decode, encode } from '../values.js'
 import type { IndexSpec } from './definition.js'
 import { isCollection, valueAt, valuesAt } from './paths.js'
@@ -35,10 +36,17 @@ export const NO_ENTRIES: Entries = { values: [], included: {}, bytes: 0 }
 /** The error says why the state does not fit the index. */
 export type EntriesOrError = Entries | HoldfastError
 
+/** Entries with the sizes that are limited for each single entry. */
+interface ComputedEntries {
+  readonly entries: EntriesOrError
+  readonly longestKeyBytes: number
+  readonly includedBytes: number
+}
+
 /** Remembers a state's entries in each index until a reducer changes a top-level field that the index uses. */
 export class EntryCache {
   readonly #state: { readonly value: unknown }
-  readonly #known = new Map<IndexSpec, EntriesOrError>()
+  readonly #known = new Map<IndexSpec, ComputedEntries>()
   /** The indexes that the stored state did not fit, and for which `expectFit` therefore does not throw. */
   #unfit: readonly IndexSpec[] = []
 
@@ -62,14 +70,35 @@ export class EntryCache {
   entriesOf(specs: readonly IndexSpec[]): EntriesOrError[] {
     const accepted: Entries[] = []
     return specs.map((spec) => {
-      const entries = this.#known.get(spec) ?? computeEntries(spec, this.#state.value)
-      this.#known.set(spec, entries)
+      const { entries } = this.#computed(spec)
       if (entries instanceof HoldfastError) return entries
       const excess = excessOf([...accepted, entries])
       if (excess !== null) return doesNotFit(spec, excess)
       accepted.push(entries)
       return entries
     })
+  }
+
+  /** Returns the limit to which the entries in these indexes come closest. */
+  usageOf(specs: readonly IndexSpec[]): Usage {
+    const usages: Usage[] = []
+    let count = 0
+    let bytes = 0
+    for (const spec of specs) {
+      const { entries, longestKeyBytes, includedBytes } = this.#computed(spec)
+      if (entries instanceof HoldfastError) continue
+      count += entries.values.length
+      bytes += entries.bytes
+      usages.push(
+        { what: `a key in the index ${spec.name}`, used: longestKeyBytes, limit: KEY_BYTES_MAX, unit: 'bytes' },
+        { what: `what the index ${spec.name} includes`, used: includedBytes, limit: INCLUDED_BYTES_MAX, unit: 'bytes' },
+      )
+    }
+    usages.push(
+      { what: 'the number of its index entries', used: count, limit: ENTRIES_MAX, unit: 'entries' },
+      { what: 'the size of its index entries', used: bytes, limit: ENTRIES_BYTES_MAX, unit: 'bytes' },
+    )
+    return highestUsage(usages)
   }
 
   /**
@@ -96,19 +125,29 @@ export class EntryCache {
     // Once the state fits an index, it must keep fitting it.
     if (this.#unfit.length > 0) this.tolerateUnfit(specs)
   }
+
+  #computed(spec: IndexSpec): ComputedEntries {
+    const computed = this.#known.get(spec) ?? computeEntries(spec, this.#state.value)
+    this.#known.set(spec, computed)
+    return computed
+  }
 }
 
-function computeEntries(spec: IndexSpec, state: unknown): EntriesOrError {
+function computeEntries(spec: IndexSpec, state: unknown): ComputedEntries {
   try {
     const byKey = distinctValues(spec, state)
-    if (byKey.size === 0) return NO_ENTRIES
+    if (byKey.size === 0) return { entries: NO_ENTRIES, longestKeyBytes: 0, includedBytes: 0 }
     const included = encodeIncluded(spec, state)
     const keys = [...byKey.keys()].sort()
     const bytes = keys.reduce((sum, key) => sum + key.length + included.length, 0)
-    return { values: decode(encode(keys.map((key) => byKey.get(key)))), included: decode(included), bytes }
+    return {
+      entries: { values: decode(encode(keys.map((key) => byKey.get(key)))), included: decode(included), bytes },
+      longestKeyBytes: keys.reduce((longest, key) => Math.max(longest, key.length), 0),
+      includedBytes: included.length,
+    }
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error
-    return doesNotFit(spec, error)
+    return { entries: doesNotFit(spec, error), longestKeyBytes: 0, includedBytes: 0 }
   }
 }
 

@@ -21,7 +21,7 @@ import { addNewFields, findNaN } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
 import { WorkingCopy } from './working-copy.js'
 
-const STATE_BYTES_MAX = 256 * 1024
+export const LIVE_STATE_BYTES_MAX = 256 * 1024
 const NAN_ADVICE =
   "if it is computed from a field that a deploy has added, raise the entity's version and add the field in live.migrations"
 
@@ -163,9 +163,9 @@ export class LiveState {
     working.hasNaN = false
     const next = freeze(working.root, this.value)
     // Encoding is slow, so it is skipped unless the state has changed and its estimated size is above the limit.
-    const bytes = next !== this.value && working.bytesMax > STATE_BYTES_MAX ? encode(next).length : 0
-    if (bytes <= STATE_BYTES_MAX) return next
-    const advice = `expected at most ${STATE_BYTES_MAX}: keep what rarely changes in the durable state`
+    const bytes = next !== this.value && working.bytesMax > LIVE_STATE_BYTES_MAX ? encode(next).length : 0
+    if (bytes <= LIVE_STATE_BYTES_MAX) return next
+    const advice = `expected at most ${LIVE_STATE_BYTES_MAX}: keep what rarely changes in the durable state`
     throw new HoldfastError('TOO_LARGE', `the live state would take ${bytes} bytes; ${advice}`)
   }
 }

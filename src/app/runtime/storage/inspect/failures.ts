@@ -3,8 +3,8 @@
  *
  * The host of an entity stores a *failure* while the entity's code keeps throwing in a timer, a tick (the periodic
  * update of a real-time entity) or a presence handler (a user connects or disconnects), while its messages cannot be
- * delivered (`outbox`), or while it cannot be loaded. Each such entity has one row with its failures, and each shard's
- * record counts them by kind.
+ * delivered (`outbox`), while it cannot be loaded, or while it is near a limit (`size`). Each such entity has one row
+ * with its failures, and each shard's record counts them by kind.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import {
@@ -17,6 +17,9 @@ import {
 } from '../../../model/entity/rows.js'
 import { EXPIRY_TIMER } from '../../../model/entity/timers.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+
+const SIZE_ADVICE =
+  'Changes beyond the limit will fail: keep less in it, or make each item of a growing collection an entity of its own'
 
 export async function readFailures(db: Holdfast, { shard, id }: EntityKey): Promise<readonly EntityFailure[]> {
   return (await db.get<EntityFailure[]>(keys.index(shard, 'failures', id))) ?? []
@@ -49,6 +52,7 @@ export function describeEntityFailure({ kind, subject, error }: EntityFailure): 
   if (kind === 'timer') return `the ${timerLabel(subject)} keeps failing: ${error}`
   if (kind === 'tick') return `the tick keeps failing: ${error}`
   if (kind === 'presence') return `a presence handler keeps failing for ${subject}, in ${error}`
+  if (kind === 'size') return `${error}. ${SIZE_ADVICE}`
   return kind === 'outbox' ? `messages to ${subject} are waiting: ${error}` : error
 }
 
