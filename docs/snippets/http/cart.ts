@@ -1,4 +1,4 @@
-import { entity, fn } from 'holdfast/app'
+import { entity, fn, RejectedError } from 'holdfast/app'
 import { z } from 'zod'
 
 const Item = z.object({ sku: z.string().max(32), quantity: z.int().positive() })
@@ -9,7 +9,12 @@ export const Cart = entity(
   { initialState: () => ({ items: [] as Item[] }), events: { added: (state, item: Item) => state.items.push(item) } },
   {
     schemas: { add: [Item] },
-    commands: { add: (ctx, item: Item) => ctx.emit('added', item) },
+    commands: {
+      add(ctx, item: Item) {
+        if (ctx.state.items.length === 100) throw new RejectedError('CART_FULL')
+        ctx.emit('added', item)
+      },
+    },
     views: { items: (state) => state.items },
   },
 )

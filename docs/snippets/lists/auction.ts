@@ -6,6 +6,9 @@ export interface Bid {
   cents: number
 }
 
+/** Older bids expire with the entity's history. */
+const BIDS_KEPT = 50
+
 /** Users and auctions have ids such as `acme:ann`. */
 export const tenantOf = (id: string) => id.split(':')[0]!
 
@@ -38,6 +41,7 @@ export const Auction = entity(
       },
       bidPlaced(state, bid: Bid) {
         state.bids.push(bid)
+        if (state.bids.length > BIDS_KEPT) state.bids.shift()
         state.price = bid.cents
       },
       closed(state) {

@@ -8,7 +8,7 @@ export const Poll = entity(
     events: { voted: ({ votes }, option: string) => void votes.set(option, (votes.get(option) ?? 0) + 1) },
   },
   {
-    schemas: { vote: [z.string().max(40)] },
+    schemas: { vote: [z.enum(['pizza', 'salad', 'soup'])] },
     commands: { vote: (ctx, option: string) => ctx.emit('voted', option) },
     views: { votes: (state) => state.votes },
   },

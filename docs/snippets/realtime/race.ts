@@ -15,6 +15,7 @@ export const Race = entity(
       initialState: () => ({ positions: new Map<string, number>() }),
       tick(ctx, track) {
         for (const [name, { speed }] of ctx.inputs) {
+          if (!track.positions.has(name) && track.positions.size === 8) continue // The race is full.
           const position = (track.positions.get(name) ?? 0) + speed
           if (position >= 100) ctx.emit('lapped', name) // Only such a tick is a commit.
           track.positions.set(name, position % 100)

@@ -1,5 +1,6 @@
 import { entity } from 'holdfast/app'
 
+/** One game. Let only its few players watch it, because the state keeps everybody who has left. */
 export const Table = entity(
   'table',
   {

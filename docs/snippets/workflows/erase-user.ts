@@ -1,4 +1,4 @@
-import { entity, fn, workflow } from 'holdfast/app'
+import { entity, fn, RejectedError, workflow } from 'holdfast/app'
 
 export const Profile = entity(
   'profile',
@@ -20,7 +20,10 @@ export const Team = entity(
   },
   {
     commands: {
-      join: (ctx, user: string, name: string) => ctx.emit('joined', { user, name }),
+      join(ctx, user: string, name: string) {
+        if (ctx.state.members.size === 50) throw new RejectedError('TEAM_FULL')
+        ctx.emit('joined', { user, name })
+      },
       leave: (ctx, user: string) => ctx.emit('left', user),
     },
   },

@@ -7,8 +7,8 @@ import { payment } from './payment'
 type Bid = { user: string | null; dollars: number }
 export type Status = 'open' | 'unsold' | 'won' | 'paying' | 'declined' | 'paid'
 
-/** Each bidder has an index entry, and an entity can have 400. Older bids expire with the entity's history. */
-const BIDS_KEPT = 200
+/** Each bidder has an index entry, and an entity should stay below 200. Older bids expire with the entity's history. */
+const BIDS_KEPT = 100
 const WEEK_SECONDS = 7 * 24 * 3_600
 
 export const wordsOf = (text: string): string[] => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? []

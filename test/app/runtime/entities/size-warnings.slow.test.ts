@@ -5,6 +5,7 @@ import { EntityMachine } from '../../../../src/app/model/entity/machine.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readAppHealth } from '../../../../src/platform/deploy/health.js'
 import { type Fixture, scenario, upTo } from './fixtures.js'
+import { join } from './presence-fixture.js'
 
 const KiB = 1024
 const initialState = () => ({ text: '', visits: 0, fans: [] as string[], slug: 'a', summary: '', trail: 0 })
@@ -32,13 +33,11 @@ const Room = entity(
       },
     },
     timers: { remind() {} },
-    views: { visits: (state) => state.visits },
     live: {
       initialState: () => ({ trail: '' }),
       tick(ctx, live) {
         if (live.trail.length !== ctx.state.trail) live.trail = 'x'.repeat(ctx.state.trail)
       },
-      views: { length: (live) => live.trail.length },
     },
   },
 )
@@ -110,10 +109,8 @@ it('warns of a large live state', () =>
   withRooms(async (fixture) => {
     const room = fixture.app.entity(Room, 'a')
     await room.edit({ trail: 200 * KiB })
-    const watch = room.as('ann').live.watch({ view: ['length'] })[Symbol.asyncIterator]()
-    await watch.next()
+    join(fixture.app, 'ann')
     expect(await problemsAfter(fixture, 5_000)).toMatchObject(warning('its live state has reached 70%'))
-    await watch.return?.()
   }))
 
 it('shows in the CLI, with a remedy and the command that lists all such entities', () =>

@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { dashboard, Ticket } from '../../../../docs/snippets/entities/tickets.js'
+import { dashboard, openTicketsBadge, Ticket } from '../../../../docs/snippets/entities/tickets.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
@@ -56,9 +56,21 @@ describe('reading an index', () => {
       const desk = await cluster.host({ name: 'desk', entities: [Ticket] })
       for (const day of [3, 1, 2]) await desk.entity(Ticket, `t${day}`).open('acme', `Day ${day}`, new Date(day))
       await desk.entity(Ticket, 't2').close()
-      await desk.entity(Ticket, 't3').follow('ann')
-      const rows = [{ title: 'Day 1' }, { title: 'Day 3' }]
-      expect(await dashboard(desk, 'acme', 'ann', new Date(3))).toMatchObject({ rows, overdue: 1, watched: 1 })
+      await desk.entity(Ticket, 't3').assign('ann')
+      expect(await dashboard(desk, 'acme', 'ann', new Date(3))).toMatchObject({
+        overdue: { rows: [{ title: 'Day 1' }] },
+        mine: { rows: [{ title: 'Day 3' }] },
+      })
+    }))
+
+  it("the guide's badge stops at 99", () =>
+    withSite(Unindexed, async ({ cluster }) => {
+      const desk = await cluster.host({ name: 'desk', entities: [Ticket] })
+      const open = (n: number) => desk.entity(Ticket, `t${n}`).open('acme', 'Help', new Date(n))
+      await Promise.all(Array.from({ length: 99 }, (_, n) => open(n)))
+      expect(await openTicketsBadge(desk, 'acme')).toBe('99')
+      await open(99)
+      expect(await openTicketsBadge(desk, 'acme')).toBe('99+')
     }))
 
   it.each([
