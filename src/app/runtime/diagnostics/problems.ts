@@ -172,7 +172,8 @@ function findFailures(kind: FailureKind): Check {
     if (first === undefined) return []
     // A shard records only a limited number of failures, so there may be more if one has reached that limit.
     const isFull = ({ failures = {} }: ShardRecord) =>
-      sum(Object.values(failures)) >= COUNTED_ROWS_MAX || (kind === 'size' && (failures.size ?? 0) >= LARGE_ENTITIES_MAX)
+      sum(Object.values(failures)) >= COUNTED_ROWS_MAX ||
+      (kind === 'size' && (failures.size ?? 0) >= LARGE_ENTITIES_MAX)
     const isPartial = records.some((record) => record !== undefined && isFull(record))
     return [{ kind, count, isPartial, id: first.id, cause: describeEntityFailure(first.failure) }]
   }

@@ -1,5 +1,4 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
-import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
 import type { PendingWork } from '../../model/entity/pending-work.js'
 import type { PresenceChange } from '../../model/entity/presence.js'
 import {
@@ -9,6 +8,7 @@ import {
   type PendingMessage,
   parseIdIndexKey,
 } from '../../model/entity/rows.js'
+import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
 import { encode } from '../../model/entity/values.js'
 import { describeFailure, failureLines } from '../../model/workflow/errors/failure.js'
 import type { ShardServices } from './services.js'

@@ -53,17 +53,25 @@ export class SizeWarnings {
     if (!this.#isCheckable(machine) || !machine.exists) return
     const limit = machine.limits.rowBytesMax
     const mayBeLarge = isOverHalf({ used: machine.stateBytesMax, limit })
-    const state: Usage | null = mayBeLarge ? { what: 'its state', used: this.#measure(machine), limit, unit: 'bytes' } : null
+    const state: Usage | null = mayBeLarge
+      ? { what: 'its state', used: this.#measure(machine), limit, unit: 'bytes' }
+      : null
     this.#report(machine, 'state', state)
 
     if (live === null) this.#report(machine, 'live', null)
     else if (live.bytes > 0)
-      this.#report(machine, 'live', { what: 'its live state', used: live.bytes, limit: LIVE_STATE_BYTES_MAX, unit: 'bytes' })
+      this.#report(machine, 'live', {
+        what: 'its live state',
+        used: live.bytes,
+        limit: LIVE_STATE_BYTES_MAX,
+        unit: 'bytes',
+      })
   }
 
   /** Built-in types bound their own states. A stale machine has changes that will never be stored. */
   #isCheckable(machine: EntityMachine | null): machine is EntityMachine {
-    return machine !== null && machine.definition.isUserCode && !machine.isStale
+    if (machine === null) return false
+    return machine.definition.isUserCode && !machine.isStale
   }
 
   /** Returns the size of the state, as it was at most `MEASURE_INTERVAL_MS` ago. */

@@ -42,7 +42,8 @@ const PROBLEM_LISTS = {
   },
   size: {
     title: 'Large entities',
-    advice: 'They work until they reach the limit. After a deploy that shrinks them, each is measured again at its next use.',
+    advice:
+      'They work until they reach the limit. After a deploy that shrinks them, each is measured again at its next use.',
     button: null,
   },
   suspended: {

@@ -38,6 +38,7 @@ const Room = entity(
       tick(ctx, live) {
         if (live.trail.length !== ctx.state.trail) live.trail = 'x'.repeat(ctx.state.trail)
       },
+      views: {},
     },
   },
 )
