@@ -19,10 +19,20 @@ export function isScopedId(id: string): boolean {
   return id.includes('/') && /~\d+(\.\d+)?$/.test(id)
 }
 
+/** What a shard knows about the earlier logs of an id. */
+export interface PurgedLogs {
+  /** The shard's counts of purged ids. */
+  readonly counts: UseCounts
+  /** The id's latest incarnation, if `counts` were frozen by a restore before its log was purged. */
+  readonly latest?: Incarnation | undefined
+}
+
+const NONE_PURGED: PurgedLogs = { counts: NO_USES }
+
 /** The incarnations of one id, as far as its log knows them. */
 export class Incarnations {
-  /** The shard's counts of purged ids. The owner sets them before each call. */
-  purgedIds = NO_USES
+  /** The owner sets this before each call. */
+  purged = NONE_PURGED
   readonly #id: string
   /** See `Snapshot.incarnation`. */
   #current: Incarnation | undefined
@@ -42,9 +52,9 @@ export class Incarnations {
     }
   }
 
-  /** Whether there is anything to count when the log is purged. */
-  get hasAny(): boolean {
-    return this.#latest !== undefined
+  /** What there is to count when the log is purged. */
+  get latest(): Incarnation | undefined {
+    return this.#latest
   }
 
   /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
@@ -87,11 +97,17 @@ export class Incarnations {
   }
 
   #next(): Incarnation {
-    const latest = this.#latest
-    const afterPurged = { generation: this.purgedIds.generation, count: usesOf(this.purgedIds, this.#id) + 1 }
+    const { counts } = this.purged
+    const latest = laterOf(this.#latest, this.purged.latest)
+    const afterPurged = { generation: counts.generation, count: usesOf(counts, this.#id) + 1 }
     if (latest === undefined || isBefore(latest, afterPurged)) return afterPurged
     return { generation: latest.generation, count: latest.count + 1 }
   }
+}
+
+export function laterOf(a: Incarnation | undefined, b: Incarnation | undefined): Incarnation | undefined {
+  if (a === undefined || b === undefined) return a ?? b
+  return isBefore(a, b) ? b : a
 }
 
 function isBefore(a: Incarnation, b: Incarnation): boolean {

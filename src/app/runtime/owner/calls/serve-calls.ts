@@ -20,7 +20,7 @@ import { withTraceparent } from '../../base/tracing.js'
 import type { Activation, LoadedEntity } from '../activation.js'
 import { outboxFull } from '../backpressure.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
-import { erasedIdsFor, maybeReadErasedSinceFreeze } from '../erasure/erased-ids.js'
+import { maybeReadErasedSinceFreeze, purgedLogsOf } from '../erasure/erased-ids.js'
 import { logHandlerError } from '../log-messages.js'
 import { startCommandSpan } from './command-span.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
@@ -188,7 +188,7 @@ function runCall(
   const span = tracer && startCommandSpan(tracer, key, call)
   const tracedCall = withTraceparent(call, span?.traceparent)
 
-  machine.incarnations.purgedIds = erasedIdsFor(activation)
+  machine.incarnations.purged = purgedLogsOf(activation)
   machine.driverData = driver?.dataForCall?.(activation)
   const takeStep = () =>
     machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))

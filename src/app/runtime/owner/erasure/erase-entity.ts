@@ -25,7 +25,8 @@ export function eraseEntity(activation: Activation, rows: readonly RowWrite[], t
     writes.push({ key: keys.index(key.shard, 'timers', pending.wakeAt, key.id), value: null })
   if (guard.quarantine !== null) writes.push(...suspensionRows(key, null))
   if (trace === 'tombstone') writes.push(...tombstoneRows(key, timeMs))
-  if (incarnations.hasAny) writes.push(...countErasedId(activation, (counts) => incarnations.addTo(counts)))
+  if (incarnations.latest !== undefined)
+    writes.push(...countErasedId(activation, (counts) => incarnations.addTo(counts)))
   shard.failures.onProgress(key.id, null)
 
   const stats = shard.commits.add(writes, listing && { id: key.id, before: listing, after: null })

@@ -258,6 +258,21 @@ export const REPEATED_STARTS: RestoreCase[] = [
     charged: ['a'],
   },
   {
+    title: 'a run of a new incarnation, if the restored cluster has purged the one before, and many others',
+    modules: [Stall],
+    before: inTurn(openStall, closeStall),
+    lost: sell,
+    after: inTurn(purgeOtherStalls, sell),
+    charged: ['a'],
+  },
+  {
+    title: 'the runs of two lost incarnations, if the restored cluster purges many others in between',
+    modules: [Stall],
+    lost: inTurn(sell, closeStall, sell),
+    after: inTurn(sell, closeStall, purgeOtherStalls, sell),
+    charged: ['a', 'a'],
+  },
+  {
     title: 'a run of a new entity, in a shard that has purged many others since',
     modules: [Stall],
     lost: sell,
