@@ -167,7 +167,7 @@ export function entity<
   // reducer still mentions it.
   model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
   behavior: EntityBehavior<S, E, C, V, W, I, LV> &
-    CreatedByOption<By, X> & {
+    CreatedByOption<By, X, NoInfer<S>, NoInfer<C>> & {
       readonly schemas?: { readonly [Name in Checked]?: unknown }
       readonly live?: { readonly schemas?: { readonly [Name in LiveChecked]?: unknown } }
     },

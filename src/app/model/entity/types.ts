@@ -344,12 +344,18 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
 /**
  * Lets the compiler infer the option `createdBy` as `By`, and makes the option required if the type has indexes (`X`).
  * If the names of the indexes are not known, there may be none, so only the check at run time applies.
+ *
+ * The compiler checks a call once before it has inferred the state `S` and the commands `C`. If that check failed, it would
+ * report every use of the state instead of the missing option. So the option is required only once both are known.
  */
-export type CreatedByOption<By, X> = { readonly createdBy?: By } & ([keyof X] extends [never]
+export type CreatedByOption<By, X, S, C> = { readonly createdBy?: By } & (true extends
+  | IsNever<keyof X>
+  | IsNever<S>
+  | (string extends keyof X | keyof C ? true : false)
   ? unknown
-  : string extends keyof X
-    ? unknown
-    : { readonly createdBy: NoInfer<By> | "a type with indexes needs createdBy: ['yourCommand'], or createdBy: 'any'" })
+  : { readonly createdBy: NoInfer<By> | "a type with indexes needs createdBy: ['yourCommand'], or createdBy: 'any'" })
+
+type IsNever<T> = [T] extends [never] ? true : false
 
 /** The part of an entity type that tells the compiler its option `createdBy`. */
 export interface Creation<By = 'any'> {

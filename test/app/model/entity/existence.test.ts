@@ -15,6 +15,23 @@ describe('the option createdBy', () => {
     expect(define).toThrow("add a line such as createdBy: ['publish'], or createdBy: 'any'")
   })
 
+  it('is all that the compiler reports about a type that lacks it', () => {
+    const define = () =>
+      entity(
+        'article',
+        {
+          initialState: (id) => ({ title: id }),
+          events: { renamed: (state, title: string) => (state.title = title) },
+          indexes: { byTitle: { on: ['title'] } },
+        },
+        // @ts-expect-error The lines above and below have no errors.
+        {
+          commands: { shout: (ctx) => ctx.emit('renamed', ctx.state.title.toUpperCase()) },
+        },
+      )
+    expect(define).toThrow('createdBy')
+  })
+
   it('names only commands', () => {
     // @ts-expect-error There is no such command.
     const define = () => entity('article', model, { createdBy: ['pubilsh'], commands })
