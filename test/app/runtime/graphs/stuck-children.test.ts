@@ -65,6 +65,21 @@ async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStat
 const SHAPES = ['child', 'grandchild', 'map']
 
 describe('a run with a stuck descendant', () => {
+  it('logs one warning, which names that descendant, each time that it gets stuck', () => {
+    const { top, modules } = fixture()
+    return scenario({ modules }, async ({ app, cluster, hosts }) => {
+      const warnings = () => hosts.flatMap(({ logs }) => logs).filter((line) => line.includes('is stuck'))
+      const run = await app.start(top, ['grandchild', 'leaf'])
+      await expectStatus(cluster, run, 'stuck')
+      expect(warnings()).toEqual([
+        expect.stringMatching(/^warn: the run leaf\/.* at fragile: .*order.*workflow describe/),
+      ])
+      await run.retry()
+      await expectStatus(cluster, run, 'stuck')
+      expect(warnings()).toHaveLength(2)
+    })
+  })
+
   expensive(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
     const { world, top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {

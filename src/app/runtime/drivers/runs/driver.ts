@@ -91,6 +91,7 @@ import { RunOutputs } from './outputs.js'
 import { isDeliveredWhilePaused } from './paused-delivery.js'
 import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { startRetention } from './retention.js'
+import { logIfNewlyStuck } from './stuck-log.js'
 import { TransactionResolver } from './transaction-resolver.js'
 import { RunWaiters } from './waiters.js'
 
@@ -177,6 +178,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (run !== undefined && step !== 'loaded' && replacesRun(step.commit)) this.#onReplaced(activation, run)
     this.#outputs.onChange(activation)
     this.#waiters.onChange(activation)
+    logIfNewlyStuck(activation, run, { isLoaded: step === 'loaded' })
     if (run !== undefined) this.#values.onChange(activation, run)
     if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
     if (run?.function !== undefined) this.#transactions.onChange(activation, run)
