@@ -350,6 +350,15 @@ describe('attach', () => {
     expect(errors.join()).toContain('call api.attach(httpServer')
   })
 
+  it('is not missed by a handler that is closing, as in a deploy', async () => {
+    const { api, server, url } = await serve(['/'])
+    api.attach(server, ATTACH)
+    await api.close()
+    errors.length = 0
+    await expect(openRaw(url)).rejects.toThrow('503')
+    expect(errors).toEqual([])
+  })
+
   it('is named to the page if it was forgotten, and another listener swallows the handshake', async () => {
     const { server, url } = await serve(['/'])
     server.on('upgrade', (_, socket) => socket.destroy())

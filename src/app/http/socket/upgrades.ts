@@ -49,6 +49,7 @@ export class SocketUpgrades {
   readonly #attachments = new Set<Set<SocketUpgrades>>()
   readonly #loggedProblems = new Set<string>()
   #closedMs = Number.NEGATIVE_INFINITY
+  #isDetached = false
 
   constructor(deps: UpgradeDeps) {
     this.deps = deps
@@ -69,6 +70,7 @@ export class SocketUpgrades {
   detach(): void {
     for (const attached of this.#attachments) attached.delete(this)
     this.#attachments.clear()
+    this.#isDetached = true
   }
 
   /** Serves the socket's route. */
@@ -99,6 +101,8 @@ export class SocketUpgrades {
     if (headers.has(ID_HEADER)) return new HoldfastError('UNAVAILABLE', 'the handshake has already been refused')
     if (!headers.has('sec-websocket-key'))
       return new HttpError(426, 'INVALID_ARGUMENT', "this route serves the WebSocket of 'holdfast/browser'")
+    // A service that is closing still answers requests, as during a deploy, but has stopped taking handshakes.
+    if (this.#isDetached) return new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
     const problem =
       headers.has('upgrade') || this.#attachments.size === 0
         ? 'a WebSocket cannot be opened, because the handler is not attached; call api.attach(httpServer, options)'
