@@ -121,6 +121,8 @@ class Site {
     }
     const { code, message, isRejection } = answer.error
     if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') return 'is denied'
+    // A closed run looks like a missing one. That the victim can use it shows which it is.
+    if (code === 'NOT_FOUND' && message.includes('is closed to')) return 'is denied'
     if (this.#example.refusals?.includes(code)) return 'is refused by the command'
     // The request has reached the app's code, which would have carried it out in another state.
     if (isRejection && code !== 'NOT_FOUND') return 'succeeds'

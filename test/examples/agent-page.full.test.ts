@@ -117,7 +117,7 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
   it("keeps other users from the conversation and the turn's output", async () => {
     const paths = ['conversation/ann%40acme/chat', '-/runs/turn/ann%40acme%2Fconversation%3Aturn-0~1/output']
     const responses = await Promise.all(paths.map((path) => fetch(`${url}/${path}?user=eve@acme`)))
-    expect(responses.map(({ status }) => status)).toEqual([403, 403])
+    expect(responses.map(({ status }) => status)).toEqual([403, 404])
   })
 
   it('refunds once, although a kill -9 and a deploy follow in the same turn', async () => {

@@ -79,7 +79,7 @@ describe.skipIf(!hasPython)('the shop (needs Python)', () => {
   it('keeps customers from ordering for others, cancelling their orders or giving themselves credit', async () => {
     const annPays = { customer: 'ann', address: 'Eve Street', lines: [{ sku: 'mug', quantity: 1 }] }
     expect(await eve.send('PUT', '-/runs/checkout/eve%2F1', annPays)).toBe(403)
-    expect(await eve.send('POST', '-/runs/checkout/ann%2F17/cancel', {})).toBe(403)
+    expect(await eve.send('POST', '-/runs/checkout/ann%2F17/cancel', {})).toBe(404)
     expect(await eve.send('POST', 'account/eve/credit', [100])).toBe(404)
   })
 

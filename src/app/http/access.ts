@@ -19,7 +19,7 @@ import { isScopedId } from '../model/entity/incarnation.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
 import type { ExpectedRun, Visitor } from '../model/entity/visitor.js'
 import { ANONYMOUS_OWNER, startedByOther } from '../model/workflow/commands/owner.js'
-import { runNotFound } from '../model/workflow/reducers/context.js'
+import { rejection } from '../model/workflow/reducers/context.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
 import type { Ticket } from './admission/ticket.js'
@@ -57,19 +57,16 @@ const CHANGED_INPUT = 'changed its input, which is only a copy; check the input,
 
 /** Each of these completes the message "… is not authorized for …; ". */
 const FOR_OPERATORS = 'only users of the cluster are, at a gateway with TLS; or use the CLI or the console'
-const UNOWNED_RUN = 'start the run with an owner, or pass sharedWith to expose()'
 const SCOPED_ID = 'ids of this form are for ctx.scopedId; choose one that does not end in ~ and a number'
 const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeId: ({ caller, id }) => id === caller'
 
 /**
  * How the run that a request concerns relates to its caller:
  * - `open`: the caller or an anonymous visitor owns the run, or the request concerns no run.
- * - `foreign`: another caller owns it. A list of all runs counts as this too.
- * - `app`: the app's own code has started it without an owner.
+ * - `foreign`: another caller owns it, or nobody does. A list of all runs counts as this too.
  * - `missing`: it does not exist.
- * - `reserved`: it does not exist, and its id is one that the server generates only for another caller.
  */
-type Ownership = 'open' | 'foreign' | 'app' | 'missing' | 'reserved'
+type Ownership = 'open' | 'foreign' | 'missing'
 
 export interface Action extends Omit<HttpAccess, 'caller' | 'address'> {
   /** The action concerns an entity or a list of entities. Any other concerns runs, and is subject to their owners. */
@@ -78,6 +75,8 @@ export interface Action extends Omit<HttpAccess, 'caller' | 'address'> {
   readonly isPerCaller?: boolean
   /** Identifies the page of a list that the action reads. */
   readonly listPage?: string
+  /** Throws if the host, which parses the client's value again, would not get `input`. */
+  readonly expectRepeatable?: () => Promise<void>
 }
 
 /**
@@ -90,6 +89,8 @@ export class Access {
   #principal: Principal | undefined
   /** A run's owner never changes, so a stream reads it only once. The host checks it with every request. */
   #run: { readonly id: string; readonly owner: string | null } | undefined
+  /** Whether the request has passed `authorize` before, as an open stream has. */
+  #wasAuthorized = false
   readonly #source: RequestSource
   readonly #policy: AccessPolicy
 
@@ -168,18 +169,42 @@ export class Access {
    * caller's, so must `sharedWith`. A run that does not exist yet may get any owner, so a request for it is authorized only
    * once it does.
    *
-   * @throws HoldfastError `PERMISSION_DENIED`, or RejectedError `NOT_FOUND` if the run does not appear within `waitMs`.
+   * @throws HoldfastError `PERMISSION_DENIED`, or RejectedError `NOT_FOUND` if the run does not appear within `waitMs`, or
+   * is closed to the caller.
    */
-  authorize(action: Action, { waitMs }: { waitMs: number | null } = { waitMs: null }): Promise<void> {
-    return onceStarted(this.shared.clock, waitMs, async () => {
-      const isForOperators = !action.isOfEntity && OPERATOR_OPERATIONS.includes(action.operation)
-      if (isForOperators && !this.#isClusterUser) throw this.#denial(action, FOR_OPERATORS)
+  async authorize(action: Action, { waitMs }: { waitMs: number | null } = { waitMs: null }): Promise<void> {
+    const isForOperators = !action.isOfEntity && OPERATOR_OPERATIONS.includes(action.operation)
+    if (isForOperators && !this.#isClusterUser) throw this.#denial(action, FOR_OPERATORS)
+    const isForeign = await onceStarted(this.shared.clock, waitMs, async () => {
       const ownership = await this.#ownershipOf(action)
       await this.#expectAccepted('authorize', action)
-      if (ownership === 'app') await this.#expectAccepted('sharedWith', action, UNOWNED_RUN)
-      if (ownership === 'foreign' || ownership === 'reserved') await this.#expectAccepted('sharedWith', action)
-      if (ownership === 'missing' || ownership === 'reserved') throw runNotFound(action.id)
+      if (ownership !== 'missing') return ownership === 'foreign'
+      if (this.#isIdOfOther(action.id)) await this.#expectAccepted('sharedWith', action)
+      throw this.#runNotFound(action.id)
     })
+    if (isForeign) await this.#expectShared(action)
+    this.#wasAuthorized = true
+  }
+
+  /** A caller for whom a run is closed gets the same answer as if the run did not exist (decision 0202). */
+  async #expectShared(action: Action): Promise<void> {
+    try {
+      await this.#expectAccepted('sharedWith', action)
+    } catch (error) {
+      const isDenial = ['PERMISSION_DENIED', 'UNAUTHENTICATED'].includes((error as HoldfastError).code)
+      const revealsNothing = this.#wasAuthorized || action.operation === 'list' || this.#isIdOfOther(action.id)
+      throw isDenial && !revealsNothing ? this.#runNotFound(action.id) : error
+    }
+  }
+
+  #runNotFound(id: string): Error {
+    const closed = `is closed to ${this.caller ?? 'anonymous callers'}, since it has another owner or none`
+    return rejection('NOT_FOUND', `run ${id} was never started, was deleted after its retention period, or ${closed}`)
+  }
+
+  /** Whether the server generates this id only for another caller. That shows in the id, whether or not it has a run. */
+  #isIdOfOther(id: string): boolean {
+    return isReservedId(id) && !isReservedFor(id, this.caller)
   }
 
   /**
@@ -192,12 +217,13 @@ export class Access {
     await this.#expectAccepted('authorizeId', start, NO_CHOSEN_IDS)
     // A generated id is derived from a caller and its idempotency key. If somebody else took the id, that caller's
     // start would fail.
-    if (isReservedId(id) && !isReservedFor(id, this.caller)) throw this.#denial(start)
-    // The host checks the owner too, but it would append its refusal to the log of that run.
+    if (this.#isIdOfOther(id)) throw this.#denial(start)
     const owner = await this.shared.readRunOwner(this.#policy.type, id)
-    if (owner !== undefined && owner !== this.runOwner) throw startedByOther(id)
+    if (owner === this.runOwner) return
     // Scoped ids are predictable. A client that took one first would leave the entity's work without its run.
-    if (owner === undefined && isScopedId(id)) throw this.#denial(start, SCOPED_ID)
+    if (isScopedId(id)) throw this.#denial(start, SCOPED_ID)
+    // The host checks the owner too, but it would append its refusal to the log of that run.
+    if (owner !== undefined) throw startedByOther(id)
   }
 
   /** The owner of the runs that this caller starts. */
@@ -205,9 +231,24 @@ export class Access {
     return this.caller ?? ANONYMOUS_OWNER
   }
 
-  /** Returns what the app's hooks are told about an action. */
-  describe({ isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, listPage: _listPage, ...action }: Action): HttpAccess {
-    return { ...action, caller: this.caller, address: this.#source.ticket.address }
+  /** Asks one of the app's hooks about an action. The input that it reads must be the one that the handler will get. */
+  askHook<T>(name: string, action: Action, hook: (access: HttpAccess) => T | Promise<T>): Promise<T> {
+    const { isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, listPage: _listPage, ...rest } = action
+    const { expectRepeatable, ...described } = rest
+    const access = { ...described, caller: this.caller, address: this.#source.ticket.address }
+    let hasReadInput = false
+    const readInput = () => {
+      hasReadInput = true
+      return action.input
+    }
+    if (expectRepeatable !== undefined) Object.defineProperty(access, 'input', { get: readInput, enumerable: true })
+    return callAccessHook(this.shared, name, async () => {
+      const hasChanged = watchForChanges(action.input)
+      const result = await hook(access)
+      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', `${name} ${CHANGED_INPUT}`)
+      if (hasReadInput) await expectRepeatable?.()
+      return result
+    })
   }
 
   /** Describes the run for which this request has been authorized. */
@@ -289,9 +330,9 @@ export class Access {
     if (operation === 'list') return 'foreign'
     // The stored owner decides, because the app may start a run under any id that a visitor has made up.
     const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(this.#policy.type, id)
-    if (owner === undefined) return isReservedId(id) && !isReservedFor(id, this.caller) ? 'reserved' : 'missing'
+    if (owner === undefined) return 'missing'
     this.#run = { id, owner }
-    if (owner === null) return 'app'
+    if (owner === null) return 'foreign'
     // Anonymous visitors cannot be told apart, so the run of one is open to whoever knows its id.
     return owner === this.caller || owner === ANONYMOUS_OWNER ? 'open' : 'foreign'
   }
@@ -301,12 +342,7 @@ export class Access {
     const rule = this.#policy.rules[option]
     if (rule === 'everybody') return
     if (rule === undefined) throw this.#denial(action, advice)
-    const verdict = await callAccessHook(this.shared, option, async () => {
-      const hasChanged = watchForChanges(action.input)
-      const result = await rule(this.describe(action))
-      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', `${option} ${CHANGED_INPUT}`)
-      return result
-    })
+    const verdict = await this.askHook(option, action, rule)
     if (verdict !== true) throw this.#denial(action)
   }
 

@@ -1,20 +1,33 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
+import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
+import { findDifference, isEqualValue } from '../model/entity/equality.js'
 import { validate, validateArguments } from '../model/entity/schema.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'
 
-/** Returns the parsed arguments of a command, view or list. */
+/** The second parse waits this long, so that a schema which reads the clock fails every time, and not now and then. */
+const REPARSE_AFTER_MS = 2
+
+/** What the schemas have made of a client's value. The host gets that value, and parses it again for the handler. */
+export interface ParsedInput<T = unknown> {
+  readonly input: T
+  /** Throws if another parse gives another result. */
+  readonly expectRepeatable: () => Promise<void>
+}
+
+/** Parses the arguments of a command, view or list. */
 export async function validateClientArguments(
-  { shared }: Access,
+  access: Access,
   { name, schemas = [] }: { readonly name: string; readonly schemas: readonly Schema[] | undefined },
   args: unknown[],
-): Promise<unknown[]> {
+): Promise<ParsedInput<unknown[]>> {
   if (args.length > schemas.length) {
     const message = `it has ${args.length} arguments; expected at most ${schemas.length}, one for each of its schemas`
     throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
   }
-  return (await validateCopy(shared, args, (copy) => validateArguments(name, schemas, copy))) as unknown[]
+  const parseArguments = (copy: unknown[]) => validateArguments(name, schemas, copy)
+  return parse(access, `the arguments of ${name}`, args, parseArguments)
 }
 
 /** A run's input, or the data of a signal or update. */
@@ -22,17 +35,52 @@ export interface ClientValue {
   /** What to send to the host, which applies the schema itself. */
   readonly sent: unknown
   /** What the handler will get, and what the rules therefore see. */
-  readonly parsed: unknown
+  readonly parsed: ParsedInput
 }
 
+/** Clients that speak JSON send null for nothing, so null is a value only if the schema accepts it. */
 export async function validateClientValue(
-  { shared }: Access,
+  access: Access,
   { what, schema }: { readonly what: string; readonly schema: Schema | undefined },
   value: unknown,
 ): Promise<ClientValue> {
-  if (schema !== undefined)
-    return { sent: value, parsed: await validateCopy(shared, value, (copy) => validate(what, schema, copy)) }
-  // Clients that speak JSON send null for nothing.
-  if (value === undefined || value === null) return { sent: undefined, parsed: undefined }
-  throw new ValidationError(what, [{ path: [], message: 'expected nothing, because it has no schema' }])
+  const parseValue = (copy: unknown) => {
+    if (schema !== undefined || copy === undefined) return validate(what, schema, copy)
+    throw new ValidationError(what, [{ path: [], message: 'expected nothing, because it has no schema' }])
+  }
+  const accept = async (sent: unknown) => ({ sent, parsed: await parse(access, what, sent, parseValue) })
+  try {
+    return await accept(value)
+  } catch (error) {
+    if (value !== null || !(error instanceof ValidationError)) throw error
+    return accept(undefined).catch(() => Promise.reject(error))
+  }
+}
+
+async function parse<Sent, T>(
+  { shared }: Access,
+  what: string,
+  sent: Sent,
+  parseCopy: (copy: Sent) => T,
+): Promise<ParsedInput<T>> {
+  const input = (await validateCopy(shared, sent, parseCopy)) as T
+  let isConfirmed = false
+  const expectRepeatable = async () => {
+    // A schema that has changed nothing has added nothing that could differ.
+    if (isConfirmed || isEqualValue(input, sent)) return
+    await new Promise<void>((resolve) => shared.clock.setTimer(REPARSE_AFTER_MS, resolve))
+    const path = findDifference(input, await validateCopy(shared, sent, parseCopy))
+    if (path !== null) throw unrepeatableError(what, path)
+    isConfirmed = true
+  }
+  return { input, expectRepeatable }
+}
+
+function unrepeatableError(what: string, path: string): HoldfastError {
+  const place = path === '' ? '' : ` at ${path}`
+  const problem = `the schema of ${what} gives another value${place} each time, so the handler would not get the input that was checked`
+  return new HoldfastError(
+    'COMMAND_FAILED',
+    `${problem}; move random values and the time from the schema to the handler`,
+  )
 }

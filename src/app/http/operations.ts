@@ -32,10 +32,10 @@ export async function prepareCommand(
   { id, name, args, idempotencyKey }: { id: string; name: string; args: unknown[]; idempotencyKey: string | undefined },
 ): Promise<() => Promise<unknown>> {
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
-  const input = await validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
+  const parsed = await validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
   const handle = callerHandle({ app, access }, definition.type, id).withOptions({ idempotencyKey })
   const call = () => handle[name]!(...args)
-  return () => access.change({ operation: 'command', id, name, input, isOfEntity: true }, call)
+  return () => access.change({ operation: 'command', id, name, ...parsed, isOfEntity: true }, call)
 }
 
 /** Validates the arguments of a durable or live view, and returns what to authorize. */
@@ -44,8 +44,8 @@ export async function prepareView(
   view: ViewDefinition,
   { id, args }: { id: string; args: unknown[] },
 ): Promise<Action> {
-  const input = await validateClientArguments(access, view, args)
-  return { operation: 'view', id, name: view.name, input, isOfEntity: true, isPerCaller: view.isPerCaller }
+  const parsed = await validateClientArguments(access, view, args)
+  return { operation: 'view', id, name: view.name, ...parsed, isOfEntity: true, isPerCaller: view.isPerCaller }
 }
 
 /** Returns a handle that acts in the name of the request's caller. */

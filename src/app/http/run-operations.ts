@@ -18,7 +18,6 @@ import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose-options.js'
-import { callAccessHook } from './hooks.js'
 import { validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
@@ -63,12 +62,12 @@ export async function prepareStart(
   const { given, message } = splitStartBody(request.body, request.signalName)
   const input = await validateClientValue(access, { what: 'the input', schema: workflow.runSchemas.input }, given)
   const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
-  const signalAction = message && (await prepareSignal(access, workflow, id, message))
+  const prepared = message && (await prepareSignal(access, workflow, id, message))
   // The policy says whether a start may replace a run that has ended. A generated id comes up again only in a retry, so
   // it gets none. A chosen id gets one even if that is `never`, because the handle then stays with the run that it has
   // started. A retry that outlives that run thus cannot wait for the result of another caller's run.
   const reuseId = request.id === '' ? undefined : policy
-  const signal = message && { ...message, idempotencyKey: key?.text }
+  const signal = message && { name: message.name, data: prepared?.sent, idempotencyKey: key?.text }
   const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, signal }
   // Only the key tells a retry from a new start once the run has been deleted or replaced.
   const run = (context.app.getRun(workflow.type, id) as RunHandle).withCallKey(key)
@@ -76,11 +75,11 @@ export async function prepareStart(
   return {
     id,
     async start() {
-      if (signalAction !== undefined) await access.authorize(signalAction)
-      const action = { operation: 'start', id, input: input.parsed } as const
+      if (prepared !== undefined) await access.authorize(prepared.action)
+      const action = { operation: 'start', id, ...input.parsed } as const
       return access.change(action, async () => {
         if (request.id !== '') await access.authorizeChosenId(action)
-        const labels = labelsHook && (await callLabelsHook(access, () => labelsHook(access.describe(action))))
+        const labels = labelsHook && (await callLabelsHook(access, action, labelsHook))
         const started = (await run.start(input.sent, { ...options, labels })) as RunHandle
         return started.expecting(access.expectedRun)
       })
@@ -93,9 +92,9 @@ export async function sendSignal(
   exposed: ExposedWorkflow,
   signal: Change & Signal,
 ): Promise<void> {
-  const { id, name, data, question, key } = signal
-  const action = await prepareSignal(context.access, exposed.workflow, id, signal)
-  const send = () => handleFor(context, exposed, signal).signal(name, data, { idempotencyKey: key?.text, question })
+  const { id, name, question, key } = signal
+  const { action, sent } = await prepareSignal(context.access, exposed.workflow, id, signal)
+  const send = () => handleFor(context, exposed, signal).signal(name, sent, { idempotencyKey: key?.text, question })
   await context.access.change(action, send)
 }
 
@@ -113,9 +112,9 @@ export async function queueUpdate(
   const { access } = context
   const { id, name, data, key } = update
   const schema = exposed.workflow.runSchemas.updates.get(name)?.input
-  const { sent, parsed: input } = await validateClientValue(access, { what: `the update ${name}`, schema }, data)
+  const { sent, parsed } = await validateClientValue(access, { what: `the update ${name}`, schema }, data)
   const queue = () => handleFor(context, exposed, update).queueUpdate(name, sent, key?.text)
-  const answer = await access.change({ operation: 'update', id, name, input }, queue)
+  const answer = await access.change({ operation: 'update', id, name, ...parsed }, queue)
   return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
 }
 
@@ -146,9 +145,9 @@ export function publicRunError(error: RejectedError): RejectedError {
   return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
 }
 
-function callLabelsHook({ shared }: Access, hook: () => Labels | Promise<Labels>): Promise<Labels> {
-  return callAccessHook(shared, 'labels', async () => {
-    const labels = await hook()
+function callLabelsHook(access: Access, start: Action, hook: NonNullable<ExposedWorkflow['labels']>): Promise<Labels> {
+  return access.askHook('labels', start, async (described) => {
+    const labels = await hook(described)
     // A hook that returns nothing has a bug, which must not start a run that no filter finds.
     expectLabels(labels ?? null)
     return { ...labels }
@@ -168,17 +167,17 @@ function splitStartBody(body: unknown, signalName: string | undefined): { given:
   return { given: parts.input, message: { name: signalName, data: parts.data } }
 }
 
-/** Validates a signal, and returns what to authorize. */
+/** Validates a signal, and returns what to authorize, and the data to send. */
 async function prepareSignal(
   access: Access,
   { runSchemas }: WorkflowDefinition,
   id: string,
   { name, data, question }: Signal,
-): Promise<Action> {
+): Promise<{ action: Action; sent: unknown }> {
   if (question !== undefined) expectId('question', question)
   const schema = runSchemas.signals.get(name)
-  const { parsed: input } = await validateClientValue(access, { what: `the signal ${name}`, schema }, data)
-  return { operation: 'signal', id, name, input, question }
+  const { sent, parsed } = await validateClientValue(access, { what: `the signal ${name}`, schema }, data)
+  return { action: { operation: 'signal', id, name, ...parsed, question }, sent }
 }
 
 /**

@@ -23,6 +23,7 @@ import {
 } from '../../common/process/addresses.js'
 import { NodeLogger } from '../../common/process/node-logger.js'
 import { hostModuleUrl } from '../../common/process/package.js'
+import { ownedWorkflowsIn } from '../http/expose.js'
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
@@ -33,6 +34,7 @@ import type { App, AppOptions } from '../model/app-types.js'
 import { definitionsIn, listedDefinitions } from '../model/entity/definition.js'
 import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
+import { OwnedWorkflows } from '../model/workflow/api/owned-workflows.js'
 import { tasksIn } from '../model/workflow/api/task.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Assignment } from '../runtime/base/ports.js'
@@ -288,6 +290,7 @@ export async function startApp(
   const watchdog = watchdogOptions(db, options, { isHost })
   const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
   const userCode = new ProcessUserCodeRunner(watchdog && { ...watchdog, runnerFd: deployment?.runnerFd }, logger)
+  const ownedWorkflows = new OwnedWorkflows()
   const ports = {
     db,
     versions: connectionOf(db).core,
@@ -305,6 +308,7 @@ export async function startApp(
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
+    ownedWorkflows,
   }
   const app = await openApp(ports, {
     name: options.name,
@@ -335,10 +339,14 @@ export async function startApp(
     graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
   }
   const httpServices: { close(): Promise<void> }[] = []
+  const requireOwners = ({ expose = [] }: HttpHandlerOptions) => {
+    for (const workflow of ownedWorkflowsIn(expose)) ownedWorkflows.add(workflow)
+  }
   const httpHandler = (handlerOptions: HttpHandlerOptions) => {
     expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
     const service = new HttpService(httpDeps, handlerOptions)
     httpServices.push(service)
+    requireOwners(handlerOptions)
     return createHandler(service)
   }
   const closeApp = app.close.bind(app)
@@ -357,7 +365,10 @@ export async function startApp(
   try {
     if (app.host === null) await httpDeps.pause.refresh()
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
-    if (gateway !== null) httpServices.push(gateway)
+    if (gateway !== null) {
+      httpServices.push(gateway)
+      requireOwners(options)
+    }
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
     const stopHosting = async () => {

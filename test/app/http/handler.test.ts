@@ -205,7 +205,7 @@ describe('access', () => {
   it('serves nothing by default, and of a workflow only start and result', async () => {
     for (const path of ['/cart/a/count', '/-/openapi.json']) expect((await clientOf({})(path)).status).toBe(404)
     const request = clientOf({ expose: [expose(review, { authorize: 'everybody' })] })
-    const { id } = await app.start(review)
+    const { id } = await app.start(review, undefined, { owner: null })
     for (const path of ['', `/${id}`]) expect((await request(`/-/runs/review${path}`)).status).toBe(405)
     expect((await request(`/-/runs/review/${id}/history`)).status).toBe(404)
     for (const path of ['double', `review/${id}/terminate`, `review/${id}/signals/verdict`])
@@ -346,8 +346,10 @@ describe('schemas', () => {
     const invalid = (text: string) => ({ code: 'INVALID_ARGUMENT', message: expect.stringContaining(text) })
     await expect(app.entity('cart', 'a').add!({ quantity: -1 })).rejects.toMatchObject(invalid('quantity: '))
     await expect(app.entity('cart', 'a').add!({}, 1)).rejects.toMatchObject(invalid('2 arguments'))
-    await expect(app.start('double', {})).rejects.toMatchObject(invalid(' n: '))
-    await expect((await app.start('review')).signal('verdict', {})).rejects.toMatchObject(invalid('ok: '))
+    await expect(app.start('double', {}, { owner: null })).rejects.toMatchObject(invalid(' n: '))
+    await expect((await app.start('review', undefined, { owner: null })).signal('verdict', {})).rejects.toMatchObject(
+      invalid('ok: '),
+    )
   })
 
   it('must fit the commands', () => {
@@ -417,7 +419,7 @@ describe('runs', () => {
     const request = clientOf({
       expose: [expose(review, { operations: ['cancel', 'result'], authorize: 'everybody', sharedWith: 'everybody' })],
     })
-    const run = `/-/runs/review/${(await app.start(review)).id}`
+    const run = `/-/runs/review/${(await app.start(review, undefined, { owner: null })).id}`
     expect((await request(`${run}/cancel`, post())).status).toBe(200)
     expect(await request(`${run}/result`)).toMatchObject({ status: 409, json: { code: 'CANCELLED' } })
   })
@@ -452,7 +454,7 @@ describe('runs', () => {
           sharedWith: 'everybody',
         }),
       )
-      const run = await app.start(broken)
+      const run = await app.start(broken, undefined, { owner: null })
       await expect(run.result()).rejects.toThrow('STUCK')
       return { request, run, path: `/-/runs/broken/${run.id}` }
     }

@@ -89,16 +89,16 @@ describe.each([{ signals: ['due'] }, { updates: ['due'] }, { published: ['due'] 
 )
 
 it.each([
-  ['the app', () => app.start(sla, undefined, { id: 'r1' }), 'r1', [403, 403, 403]],
-  ['an entity', () => undefined, encodeURIComponent(SLA_ID), [403, 403, 403]],
-  ['the app for an owner', () => app.start(sla, undefined, { id: 'r2', owner: AGENT }), 'r2', [200, 403, 403]],
+  ['the app', () => app.start(sla, undefined, { id: 'r1', owner: null }), 'r1', [404, 404, 404]],
+  ['an entity', () => undefined, encodeURIComponent(SLA_ID), [404, 404, 404]],
+  ['the app for an owner', () => app.start(sla, undefined, { id: 'r2', owner: AGENT }), 'r2', [200, 404, 404]],
   [
     'the app under a forged id',
     () => app.start(sla, undefined, { id: FORGED_ID, owner: AGENT }),
     FORGED_ID,
-    [200, 403, 403],
+    [200, 404, 403],
   ],
-  ['a user', (url: string) => fetch(url, { method: 'PUT', headers: { from: AGENT } }), 'r3', [200, 403, 403]],
+  ['a user', (url: string) => fetch(url, { method: 'PUT', headers: { from: AGENT } }), 'r3', [200, 404, 404]],
   ['a guest', (url: string) => fetch(url, { method: 'PUT' }), 'r4', [200, 200, 200]],
 ])('without sharedWith, a run that %s has started is closed to all but its owners', async (_, start, id, statuses) => {
   const exposure = expose(sla, {
@@ -195,7 +195,7 @@ describe('a new user', () => {
 
 describe('a signal that comes after its run has ended', () => {
   it('is logged with the remedy', async () => {
-    await (await app.start(sla, undefined, { id: 'ended' })).terminate()
+    await (await app.start(sla, undefined, { id: 'ended', owner: null })).terminate()
     await app.entity(CarelessTicket, 'ended').answer()
     await expect.poll(() => logs.join(), { timeout: 10_000 }).toContain('in the onRejected of careless')
   })

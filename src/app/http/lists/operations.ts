@@ -45,7 +45,7 @@ export async function prepareList(
 ): Promise<PreparedList> {
   const { definition, index, name, limit, reverse } = list
   access.admitListPage(limit)
-  const input = await validateClientArguments(access, list, args)
+  const { input } = await validateClientArguments(access, list, args)
   const query = { prefix: prefixFor(access, list, input), limit, reverse, cursor }
   // A watch is sent to the host of an entity id, so we make one up from the query. All viewers of the same page get the
   // same id, so one host keeps that page up to date for all of them.

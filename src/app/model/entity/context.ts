@@ -250,6 +250,7 @@ export class HandlerContext {
         const commit = this.#currentCommit()
         const { limits } = this.#entity
         expectMessageArguments?.(name, values)
+        this.#entity.definition.expectSendable?.({ type, name, args: values })
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
         this.#execution.expectUnshared('a message', values, this.#owner)
         addMessage(this.#entity, commit, { type, to, name, args })

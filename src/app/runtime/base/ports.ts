@@ -12,6 +12,7 @@ import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/view.js'
+import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { AsyncContext } from '../../model/workflow/api/task.js'
 import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
@@ -142,6 +143,8 @@ export interface AppPorts {
   readonly checksReplay?: boolean | undefined
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
+  /** Undefined if the process cannot serve HTTP, as in the simulator. */
+  readonly ownedWorkflows?: OwnedWorkflows | undefined
   readonly limits: AppLimits
 }
 

@@ -16,6 +16,7 @@ import {
 import type { EntityTypeRow } from '../../model/entity/rows.js'
 import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { encodeChecked } from '../../model/entity/values.js'
+import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
@@ -28,6 +29,7 @@ export interface AppContext extends HandleContext {
   readonly db: Holdfast
   readonly directory: Directory
   readonly timeoutMs: number
+  readonly ownedWorkflows: OwnedWorkflows | undefined
 }
 
 /** Returns the type name of a workflow or consumer, given its definition or its name. */

@@ -69,12 +69,13 @@ export async function startRun(
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
+  context.ownedWorkflows?.expectOwner(run.workflow, runOptions)
   const large = largeInputOf({ type: run.workflow, id }, input)
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   // If there is no option but the fairness key, the command takes just that string.
-  const sentOptions = [priority, owner, labels, reuseId, signal].every((each) => each === undefined)
+  const sentOptions = [priority, owner ?? undefined, labels, reuseId, signal].every((each) => each === undefined)
     ? fairnessKey
     : runOptions
   const startedAt = await callBuiltIn(
@@ -98,7 +99,9 @@ export async function invokeRun(
   const { timeout, ...startOptions } = options
   // An invalid timeout must be reported before the run is started.
   resultTimeoutMs(context, { timeout })
-  return (await startRun(context, workflow, input, startOptions)).result({ timeout })
+  // Nobody learns the generated id of this run, so it cannot be meant for a user.
+  const owner = startOptions.id === undefined ? (startOptions.owner ?? null) : startOptions.owner
+  return (await startRun(context, workflow, input, { ...startOptions, owner })).result({ timeout })
 }
 
 function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'timeout'>): number | null {

@@ -83,7 +83,7 @@ it.each(['eve', null])("a check of who pays does not let %s redirect Ann's order
 
 describe("Eve, who starts a cart under Ann's name,", () => {
   const PARTS = { operations: ['start'], signals: ['add'], published: ['items'], authorize: 'everybody' } as const
-  const addFromServer = (id: string, options: { owner?: string } = {}) =>
+  const addFromServer = (id: string, options: { owner: string | null }) =>
     app.start(cart, undefined, { id, signal: { name: 'add', data: 'lamp' }, ...options })
 
   it.each([
@@ -97,13 +97,13 @@ describe("Eve, who starts a cart under Ann's name,", () => {
     const evesRead = await request('eve', `/-/runs/cart/${ann}/published/items`)
     const annsRead = await request(ann, `/-/runs/cart/${ann}/published/items`)
 
-    expect([put.status, withSignal.status, evesRead.status, annsRead.body]).toEqual([403, 403, 403, ['lamp']])
+    expect([put.status, withSignal.status, evesRead.status, annsRead.body]).toEqual([403, 403, 404, ['lamp']])
   })
 
   it.each([
-    ['eve', 'ann-3', {}],
+    ['eve', 'ann-3', { owner: null }],
     ['eve', 'ann-4', { owner: 'ann' }],
-    [null, 'ann-5', {}],
+    [null, 'ann-5', { owner: null }],
   ])('as %s gets no item from the server, even if the app accepts the id %s: %j', async (eve, id, options) => {
     const request = serve(expose(cart, { ...PARTS, authorizeId: () => true }))
     await request(eve, `/-/runs/cart/${id}`, { method: 'PUT' })

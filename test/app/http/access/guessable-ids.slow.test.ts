@@ -112,11 +112,11 @@ describe('a child that its parent has named', () => {
   }
 
   it.each([
-    [null, null, 'PERMISSION_DENIED'],
-    [null, 'eve', 'PERMISSION_DENIED'],
+    [null, null, 'NOT_FOUND'],
+    [null, 'eve', 'NOT_FOUND'],
     [null, 'support', 'no error'],
     ['ann', 'ann', 'no error'],
-    ['ann', 'eve', 'PERMISSION_DENIED'],
+    ['ann', 'eve', 'NOT_FOUND'],
   ])('in a run of %s answers %s with %s', (owner, caller, code) =>
     withExposed(exposures, async (connect) => {
       await finishPurchase(connect(owner))

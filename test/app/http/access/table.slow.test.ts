@@ -8,6 +8,7 @@ import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
+import { generatedRunId } from '../../../../src/app/http/run-ids.js'
 import {
   type Exposure,
   entity,
@@ -33,7 +34,7 @@ const Room = entity(
   'room',
   { shards: 1, initialState: () => ({ size: 1 }), events: {}, indexes: { bySize: { on: ['size'] } } },
   {
-    createdBy: 'any',
+    createdBy: ['open'],
     schemas: { book: [Amount], fits: [Amount] },
     commands: { book(_, _guests: number) {}, open() {} },
     views: { fits: ({ size }, guests: number) => guests <= size, size: ({ size }) => size },
@@ -210,9 +211,9 @@ function refusalsOf(title: string, { id: idKind, valid, invalid = [] }: Kind): R
   const id = { entity: title.includes('command') ? 'new' : 'hall', run: 'anns', newRun: 'new', none: '' }[idKind]
   const ann = { caller: 'ann', id, body: valid, code: 'PERMISSION_DENIED' }
   const byOwnership = [
-    { ...ann, why: "the run is not the caller's", caller: 'eve' },
-    { ...ann, why: 'the caller is anonymous', caller: null },
-    { ...ann, why: 'the run has no owner', id: 'apps' },
+    { ...ann, why: "the run is not the caller's", caller: 'eve', code: 'NOT_FOUND' },
+    { ...ann, why: 'the caller is anonymous', caller: null, code: 'NOT_FOUND' },
+    { ...ann, why: 'the run has no owner', id: 'apps', code: 'NOT_FOUND' },
   ]
   const byId = [
     { ...ann, why: 'authorizeId says so', id: 'forbidden' },
@@ -242,7 +243,7 @@ beforeAll(async () => {
   app = await openApp(cluster, { modules: [Room, trip, wakeUp] })
   await app.entity(Room, 'hall').open()
   await startTrip({ id: 'anns', owner: 'ann' })
-  await startTrip({ id: 'apps' })
+  await startTrip({ id: 'apps', owner: null })
   await app.invoke(wakeUp)
   await vi.waitFor(() => app.index(Room, 'bySize').scanPage({}), WAIT)
 })
@@ -251,7 +252,7 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-async function startTrip(options: { id: string; owner?: string }) {
+async function startTrip(options: { id: string; owner: string | null }) {
   const run = await app.start(trip, '1', options)
   await run.query('stage')
   return run
@@ -339,7 +340,49 @@ describe.each(['authorize', 'sharedWith', 'authorizeId'] as const)('an exposure 
 
   it.each(REQUESTS.filter(({ kind }) => applies(kind)))('refuses $title', async ({ kind, send }) => {
     const id = { entity: 'hall', run: 'anns', newRun: 'new', none: '' }[kind.id]
-    expect(await send(visit(server, 'support'), id, kind.valid)).toMatchObject({ code: 'PERMISSION_DENIED' })
+    const code = option === 'sharedWith' ? 'NOT_FOUND' : 'PERMISSION_DENIED'
+    expect(await send(visit(server, 'support'), id, kind.valid)).toMatchObject({ code })
+  })
+})
+
+describe('a stranger cannot tell whether there is', () => {
+  const GENERATED = generatedRunId('ann', 'x')
+  let server: Served
+  beforeAll(async () => {
+    await startTrip({ id: GENERATED, owner: 'ann' })
+    await startTrip({ id: 'a/cart:trip~1', owner: 'ann' })
+    server = await openGateway({ expose: EXPOSED, authenticate })
+  })
+  afterAll(() => server.close())
+
+  /** The answers about a missing run take seconds, so all requests are made at once. */
+  function answersAbout(idKind: Kind['id'], caller: string | null, id: string): Promise<string[]> {
+    const answers = REQUESTS.filter(({ kind }) => kind.id === idKind).map(async ({ title, kind, send }) => {
+      const sent = title.endsWith('HTTP') ? encodeURIComponent(id) : id
+      const { status, code, message } = await send(visit(server, caller), sent, kind.valid)
+      return `${title}: ${status} ${code} ${message?.replaceAll(id, 'ID')}`
+    })
+    return Promise.all(answers)
+  }
+
+  it.each([
+    ["another's run", 'run', 'eve', 'anns', 'nobodys', 'NOT_FOUND'],
+    ['a run without an owner', 'run', null, 'apps', 'nobodys', 'NOT_FOUND'],
+    ["a run under another's generated id", 'run', 'eve', GENERATED, `${GENERATED}y`, 'PERMISSION_DENIED'],
+    ['a run that authorize refuses', 'run', 'banned', 'anns', 'nobodys', 'PERMISSION_DENIED'],
+    [
+      'a run under a scoped id, by starting one',
+      'newRun',
+      'eve',
+      'a/cart:trip~1',
+      'a/cart:trip~2',
+      'PERMISSION_DENIED',
+    ],
+    ['an entity that authorize refuses', 'entity', 'banned', 'hall', 'nowhere', 'PERMISSION_DENIED'],
+  ] as const)('%s', async (_, idKind, caller, existing, missing, code) => {
+    const [ofExisting, ofMissing] = await Promise.all([existing, missing].map((id) => answersAbout(idKind, caller, id)))
+    expect(ofExisting).toEqual(ofMissing)
+    expect(ofExisting!.filter((answer) => !answer.includes(code))).toEqual([])
   })
 })
 

@@ -159,7 +159,7 @@ describe.each([
         { authenticate: () => Promise.reject(new RejectedError('UNAUTHENTICATED')) },
         /UNAUTHENTICATED/,
       ],
-      ["on another caller's run", { authenticate: () => 'eve' }, /PERMISSION_DENIED|ALREADY_STARTED/],
+      ["on another caller's run", { authenticate: () => 'eve' }, /is closed to eve|ALREADY_STARTED/],
       ['if authorize says so', { expose: [expose(tab, { ...TAB_PARTS, authorize: isOther })] }, /PERMISSION_DENIED/],
     ])('is refused %s', async (_when, options, error) => {
       const run = await openTab()
