@@ -1,9 +1,9 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join } from 'node:path'
 import ts from 'typescript'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { root } from '../conventions/project.js'
-import { loadCopy } from './programs/load-copy.js'
+import { filesLoadedBy } from '../support/loaded-files.js'
 import { Project, projects, readPage } from './projects.js'
 
 const { sdkOnly, npm } = projects
@@ -24,10 +24,19 @@ function installedWithSdk(): [path: string, { optional?: boolean }][] {
 /** The packages' modules of which there is a copy in this package, by their path without an extension. */
 function modulesIn(name: string): string[] {
   const files = filesIn(join(folderOf(name), 'dist')).filter((file) => file.endsWith('.js'))
-  if (name === 'holdfast') return files.map((file) => relative(join(folderOf(name), 'dist'), file).slice(0, -3))
   // The bundler starts the code of each module with a comment that names it.
   const comments = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/^\/\/ ((?:src|cli)\/\S+)\.ts$/gm)])
   return comments.map(([, module]) => module!)
+}
+
+const SOURCE_OF_FRAME = 'src/app/model/entity/definition.ts'
+
+/** Makes the SDK throw, and returns where the stack trace places the function `expectName`. */
+async function frameOfInvalidName(node: string): Promise<{ file: string; line: number }> {
+  const code = "import('holdfast/app').then(({ task }) => task('no name', () => {})).catch((e) => console.log(e.stack))"
+  const stack = await sdkOnly.run(`${node} --eval "${code}"`)
+  const [, file, line] = /at expectName \((?:file:\/\/)?(.*):(\d+):\d+\)/.exec(stack)!
+  return { file: file!, line: Number(line) }
 }
 
 function typeErrors(module: ts.ModuleKind, moduleResolution: ts.ModuleResolutionKind): readonly number[] {
@@ -76,13 +85,28 @@ export function contentsSuite(): void {
 
     it('contains no code of the server', () => {
       const isServer = (module: string) => /^(cli|src\/(store|server|testing|app\/console\/pages))\//.test(module)
+      expect(modulesIn('holdfast')).toContain('src/client/holdfast')
       expect(modulesIn('holdfast').filter(isServer)).toEqual([])
     })
 
-    it('has stack traces that name its functions and source files', async () => {
-      const { task } = await loadCopy(sdkOnly.path)
-      const stack = expect.stringMatching(/at expectName .*\/src\/app\/model\/entity\/definition\.js:\d+/)
-      expect(() => task('no name', () => {})).toThrow(expect.objectContaining({ stack }))
+    it('loads at most 60 of its files for holdfast/app', async () => {
+      const files = await filesLoadedBy(['--eval', "import('holdfast/app')"], sdkOnly.path)
+      const own = files.filter((file) => file.includes('/node_modules/holdfast/'))
+      expect(own).toContainEqual(expect.stringMatching(/app\/index\.js$/))
+      expect(own.length).toBeLessThanOrEqual(60)
+    })
+
+    it('has stack traces that name its functions, below a comment with their source file', async () => {
+      const { file, line } = await frameOfInvalidName('node')
+      const above = readFileSync(file, 'utf8').split('\n').slice(0, line)
+      expect(above.findLast((text) => text.startsWith('// src/'))).toBe(`// ${SOURCE_OF_FRAME}`)
+    })
+
+    it('has stack traces that name the line in the source file, with --enable-source-maps', async () => {
+      const { file, line } = await frameOfInvalidName('node --enable-source-maps')
+      expect(file.split('/node_modules/holdfast/')[1]).toBe(SOURCE_OF_FRAME)
+      const source = readFileSync(join(root, SOURCE_OF_FRAME), 'utf8').split('\n')
+      expect(source[line - 1]).toContain('throw invalidArgument(what, name')
     })
 
     it.each([
@@ -103,13 +127,14 @@ export function contentsSuite(): void {
   })
 
   describe('the server', () => {
-    it('contains each module once', () => {
-      const modules = modulesIn('holdfast-server')
-      expect(modules).toContain('src/store/raft/core')
-      expect(modules.filter((module, at) => modules.indexOf(module) !== at)).toEqual([])
+    it('loads at most 200 kB of both packages for holdfast --help', async () => {
+      const files = await filesLoadedBy(['node_modules/holdfast-server/cli/holdfast.mjs', '--help'], npm.path)
+      const sizes = files.filter((file) => file.includes('/node_modules/holdfast')).map((file) => statSync(file).size)
+      expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(200_000)
     })
 
     it("repeats only those modules of the SDK that need the SDK's optional peers", () => {
+      expect(modulesIn('holdfast-server')).toContain('src/store/raft/core')
       const inSdk = new Set(modulesIn('holdfast'))
       const repeated = modulesIn('holdfast-server').filter((module) => inSdk.has(module))
       expect(repeated.sort()).toEqual([
@@ -155,10 +180,17 @@ export function contentsSuite(): void {
       expect(new Set(ranges)).toEqual(new Set(['*']))
     })
 
-    it('neither has nor refers to source maps', () => {
+    it('contains each module once, whichever entry points share it', () => {
+      const modules = modulesIn(name)
+      expect(modules.length).toBeGreaterThan(100)
+      expect(modules.filter((module, at) => modules.indexOf(module) !== at)).toEqual([])
+    })
+
+    it('has exactly the source maps that its files refer to', () => {
       const files = filesIn(join(folderOf(name), 'dist'))
       const isMapped = (file: string) => /^\/\/# sourceMappingURL/m.test(readFileSync(file, 'utf8'))
-      expect(files.filter((file) => file.endsWith('.map') || isMapped(file))).toEqual([])
+      const referred = files.filter(isMapped).map((file) => `${file}.map`)
+      expect(files.filter((file) => file.endsWith('.map')).sort()).toEqual(referred.sort())
     })
 
     it('has only declarations that its entry points reach', () => {

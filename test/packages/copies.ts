@@ -1,4 +1,4 @@
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
@@ -253,8 +253,10 @@ function incompatibleTests(): void {
   beforeAll(async () => {
     const folder = join(sdkOnly.path, 'newer')
     cpSync(join(sdkOnly.path, 'node_modules/holdfast'), join(folder, 'node_modules/holdfast'), { recursive: true })
-    const file = join(folder, 'node_modules/holdfast/dist/src/common/base/brand.js')
-    writeFileSync(file, readFileSync(file, 'utf8').replace(`'${COPY_VERSION}'`, "'9.9'"))
+    // The bundler has copied the constant into several chunks.
+    const chunks = join(folder, 'node_modules/holdfast/dist/src/chunks')
+    for (const file of readdirSync(chunks).map((name) => join(chunks, name)))
+      writeFileSync(file, readFileSync(file, 'utf8').replaceAll(`"${COPY_VERSION}"`, '"9.9"'))
     sdkOnly.write('newer/package.json', '{}')
     newer = await loadCopy(folder)
   })

@@ -58,15 +58,17 @@ export async function installProjects(): Promise<void> {
   for (const project of [sdkOnly, npm, pnpm]) {
     for (const tarball of tarballs) cpSync(tarball, join(project.path, tarball.split('/').at(-1)!))
     project.copy('dist/test/packages/programs')
+    project.write('package.json', JSON.stringify({ name: 'project', version: '1.0.0', type: 'module' }))
   }
-  const installSdk = `npm init -y; npm pkg set type=module; npm install ./holdfast-${packageVersion()}.tgz`
-  const installBoth = `${installSdk}
-    npm install --save-dev ./holdfast-server-${packageVersion()}.tgz tsx vitest@4 @types/node`
-  await Promise.all([
-    sdkOnly.run(installSdk),
-    npm.run(installBoth),
-    pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
-  ])
+  const addSdk = `./holdfast-${packageVersion()}.tgz`
+  const addServer = `--save-dev ./holdfast-server-${packageVersion()}.tgz tsx vitest@4 @types/node`
+  async function installWithNpm(): Promise<void> {
+    await sdkOnly.run(`npm install ${addSdk}`)
+    // The project with both packages takes the same first step, whose result is faster to copy.
+    await npm.run(`cd ${sdkOnly.path}; cp -R package.json package-lock.json node_modules ${npm.path}`)
+    await npm.run(`npm install ${addServer}`)
+  }
+  await Promise.all([installWithNpm(), pnpm.run(`${PNPM_ADD} ${addSdk}; ${PNPM_ADD} ${addServer}`)])
 }
 
 export function removeProjects(): void {

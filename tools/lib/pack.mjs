@@ -1,26 +1,31 @@
-// Builds the tarballs of both packages from the compiled code (decision 0075). Their files have the same paths as in
-// the checkout.
+// Builds the tarballs of both packages from the compiled code (decision 0075). Their entry points and declarations
+// have the same paths as in the checkout.
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { rolldown } from 'rolldown'
+import { internalName, SdkBundle } from './bundle-sdk.mjs'
 import { importsIn, moduleOf, packageOf, readReachable } from './imports.mjs'
 import { npm } from './install.mjs'
 import { manifestOf } from './manifest.mjs'
 import { SDK, SERVER } from './packages.mjs'
+
+const SHARED = '\0shared:'
 
 /** Writes both tarballs to `destination`, and returns their paths. The checkout must have been built. */
 export async function pack(root, destination) {
   const dist = join(root, 'dist')
   const sdkCode = readReachable(dist, [...Object.values(SDK.exports), ...SDK.programs], '.js')
   const sdkTypes = readReachable(dist, Object.values(SDK.exports), '.d.ts')
-  const sdkFiles = new Map([...compiledFiles(sdkCode), ...declarationFiles(sdkTypes, new Map())])
-
   const serverTypes = readReachable(dist, Object.values(SERVER.exports), '.d.ts')
-  const serverCode = await bundleServer(root, sharedModules(sdkCode))
+
+  const { default: cli } = await import(pathToFileURL(join(root, 'rolldown.config.js')).href)
+  const sdk = new SdkBundle(root, sdkCode)
+  const serverCode = await bundleServer(root, { cli, sdk, shared: sharedModules(sdkCode) })
   const serverFiles = new Map([...serverCode, ...declarationFiles(serverTypes, sdkTypes)])
+  const sdkFiles = new Map([...(await sdk.generate(cli.external)), ...declarationFiles(sdkTypes, new Map())])
 
   mkdirSync(destination, { recursive: true })
   return [
@@ -44,13 +49,6 @@ async function templateFiles(root) {
   )
 }
 
-/** The SDK is not bundled, so its stack traces name the source's files without a source map. */
-function* compiledFiles(modules) {
-  for (const [module, { text }] of modules) {
-    yield [`dist/${module}.js`, text.replace(/^\/\/# sourceMappingURL=.*/m, '')]
-  }
-}
-
 /** Leaves out the declarations that the SDK has, and imports them from there, so that each type exists once. */
 function* declarationFiles(modules, inSdk) {
   for (const [module, { text, imports }] of modules) {
@@ -62,11 +60,6 @@ function* declarationFiles(modules, inSdk) {
     }
     yield [`dist/${module}.d.ts`, rewritten]
   }
-}
-
-/** The specifier with which the server imports a module of the SDK. */
-function internalName(module) {
-  return `${SDK.name}/internal/${relative('src', module)}.js`
 }
 
 /**
@@ -90,8 +83,7 @@ function sharedModules(sdkCode) {
 }
 
 /** Bundles the command line tool (decision 0024) together with the other entry points, so that they share chunks. */
-async function bundleServer(root, shared) {
-  const { default: cli } = await import(pathToFileURL(join(root, 'rolldown.config.js')).href)
+async function bundleServer(root, { cli, sdk, shared }) {
   const input = {}
   for (const [name, source] of Object.entries(cli.input)) input[`${cli.output.dir}/${name}`] = source
   for (const module of [...Object.values(SERVER.exports), ...SERVER.programs]) input[`dist/${module}`] = `${module}.ts`
@@ -99,8 +91,11 @@ async function bundleServer(root, shared) {
     name: 'import-from-sdk',
     resolveId(specifier, importer) {
       const module = importer && moduleOf(relative(root, importer), specifier)
-      return shared.has(module) ? { id: internalName(module), external: true } : null
+      if (!shared.has(module)) return null
+      const isPublic = Object.values(SDK.exports).includes(module)
+      return isPublic ? { id: internalName(module), external: true } : SHARED + module
     },
+    load: (id) => (id.startsWith(SHARED) ? sdk.share(id.slice(SHARED.length)) : null),
   }
   const { external, platform } = cli
   const bundle = await rolldown({ cwd: root, input, external, platform, plugins: [importFromSdk] })
@@ -110,7 +105,8 @@ async function bundleServer(root, shared) {
 }
 
 function writeTarball(root, spec, { files, copied }, destination) {
-  const specifiers = [...files].flatMap(([path, text]) => importsIn(path, text).map(({ specifier }) => specifier))
+  const modules = [...files].filter(([path]) => !path.endsWith('.map'))
+  const specifiers = modules.flatMap(([path, text]) => importsIn(path, text).map(({ specifier }) => specifier))
   const imported = new Set(specifiers.map(packageOf).filter((name) => name !== null && name !== spec.name))
   const readJson = (name) => JSON.parse(readFileSync(join(root, name), 'utf8'))
   const project = { checkout: readJson('package.json'), lock: readJson('package-lock.json') }

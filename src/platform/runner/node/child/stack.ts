@@ -5,7 +5,9 @@ const FRAME = /^\s+at /
 
 /** Formats an error without the stack frames of Node.js and Holdfast. */
 export function appStackOf(error: Error): string {
-  const library = [`${packageRoot()}/dist/src/`, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
+  // The SDK's source maps lead to src/.
+  const sdk = [`${packageRoot()}/dist/src/`, `${packageRoot()}/src/`]
+  const library = [...sdk, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
   const places = ['node:', '(<anonymous>)', ...library]
   const isInternal = (line: string) => FRAME.test(line) && places.some((place) => line.includes(place))
   const lines = String(error.stack ?? error.message).split('\n')
