@@ -11,17 +11,19 @@ import { forEachConcurrently, type Load, type Measurement, measureLoad } from '.
 import { MemorySampler } from '../lib/process-stats.js'
 import { medianBy, printTable, sendResults } from '../lib/report.js'
 import { compareBuilds, compareFunctions } from '../lib/workflows/comparison.js'
+import { measureDeployCheck } from '../lib/workflows/deploy-check.js'
 
 const LATENCY_SAMPLES = 1_000
 const PHASES = 5
-const PARTS = ['functions', 'baseline', 'graphs', 'map', 'waiting', 'fairness']
+const PARTS = ['functions', 'baseline', 'graphs', 'map', 'waiting', 'deploy', 'fairness']
 
 await runCommand(
   {
     name: 'bench -- workflows',
     about:
       'Compares workflow functions with graphs and DBOS. Then measures the throughput of graphs, a large map, the cost of\n' +
-      'many waiting runs, and fairness between tenants. DBOS needs PostgreSQL, and is installed into .holdfast/peers.',
+      'many waiting runs and of replaying them for a deploy, and fairness between tenants.\n' +
+      'DBOS needs PostgreSQL, and is installed into .holdfast/peers.',
     settings: {
       only: { value: '', about: `run just one part: ${PARTS.join(', ')}` },
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
@@ -31,11 +33,13 @@ await runCommand(
       baseline: { value: '', about: 'an older build to compare with: a commit or a built checkout' },
       items: { value: 10_000, min: 0, max: 10_000, about: 'items of the map; 0 skips this' },
       waiting: { value: 1_000_000, min: 0, max: 5_000_000, about: 'runs that wait for a signal; 0 skips this' },
+      open: { value: 100_000, min: 0, max: 1_000_000, about: 'open runs that a deploy replays; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
     },
-    secondsMax: ({ rounds, seconds, waiting }) => 900 + (rounds + 2) * 25 * (seconds + 2) + waiting / 400,
+    secondsMax: ({ rounds, seconds, waiting, open }) =>
+      900 + (rounds + 2) * 25 * (seconds + 2) + waiting / 400 + open / 50,
   },
-  async ({ only, rounds, seconds, steps, connections, baseline, items, waiting, queued }, scope) => {
+  async ({ only, rounds, seconds, steps, connections, baseline, items, waiting, open, queued }, scope) => {
     if (only && !PARTS.includes(only)) throw new UsageError(`--only: expected one of ${PARTS.join(', ')}, got ${only}`)
     const isSelected = (part: string, size: number) => size > 0 && (only || part) === part
     if (only === 'baseline' && !baseline) throw new UsageError('--only baseline: name the older build with --baseline')
@@ -64,6 +68,8 @@ await runCommand(
     if (isSelected('graphs', rounds)) await measureThroughput(db, app, scope, { rounds, seconds })
     if (isSelected('map', items)) await measureMap(app, items, memory.host)
     const violations = isSelected('waiting', waiting) ? await measureWaitingRuns(app, waiting, memory) : []
+    const nodePids = cluster.nodes.map((node) => node.pid)
+    if (isSelected('deploy', open)) violations.push(...(await measureDeployCheck(db, scope, { count: open, nodePids })))
     if (isSelected('fairness', queued)) await measureFairness(app, queued)
     return violations
   },

@@ -11,7 +11,13 @@ import type { Holdfast } from '../../src/client/index.js'
 export async function startHost(
   db: Holdfast,
   scope: Scope,
-  { name, module }: { name: string; module: 'auctions' | 'betting' | 'workflows' | 'flux' | 'serverless' },
+  {
+    name,
+    module,
+  }: {
+    name: string
+    module: 'auctions' | 'betting' | 'workflows' | 'flux' | 'serverless' | 'subscriptions' | 'subscriptions-renamed'
+  },
 ): Promise<{ app: App; pid: number; child: ChildProcess; host: string }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
   const child = fork(new URL('./apps/host-main.js', import.meta.url), [endpoints, name, module], { execArgv: [] })

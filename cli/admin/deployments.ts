@@ -60,9 +60,15 @@ export function describeActivation(app: string, { release, manifest, replayed }:
   // The task of a workflow function has the id `name()@version`.
   const tasks = manifest.tasks.map(({ id }) => id.replace(/\(\)(?=@\d+$)/, '').replace(/@1$/, ''))
   const names = new Set([...types, ...tasks])
-  const replay = replayed === undefined ? '' : ` (replayed ${replayed.checked} of ${replayed.open} open runs)`
+  const replay = replayed === undefined ? '' : ` (${describeReplay(replayed)})`
   const exported = names.size === 0 ? '' : `: ${[...names].join(', ')}`
   return `release ${release} of ${app} is active${exported}${replay}`
+}
+
+function describeReplay({ checked, open }: NonNullable<Activated['replayed']>): string {
+  const summary = `replayed ${checked} of ${open} open runs`
+  if (checked === open) return summary
+  return `${summary}; the other ${open - checked} are checked in the background: see \`holdfast workflow count\``
 }
 
 export function printWarnings(terminal: Terminal, warnings: readonly string[]): void {

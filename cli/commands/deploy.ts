@@ -20,7 +20,7 @@ export function deployCommand(context: Context): Command {
 Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
 files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
 
-A runner first loads the release, and replays up to 100 open runs of each workflow function with it.
+A runner first loads the release, and replays the open runs of its workflow functions for up to 15 s.
 If that fails, or if the release is incompatible with the stored data, the previous one keeps
 serving. The old hosts stay until a new one has proved healthy, and a release that crashes is
 rolled back. The command returns once old code takes no new work.`,
@@ -53,7 +53,7 @@ rolled back. The command returns once old code takes no new work.`,
 export function rollbackCommand(context: Context): Command {
   return clusterCommand('rollback', {
     details:
-      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are not replayed first. A deploy in progress is cancelled.",
+      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are replayed afterwards, in the background. A deploy in progress is cancelled.",
     examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],
   })
     .addArgument(appArgument())

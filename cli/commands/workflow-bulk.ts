@@ -1,7 +1,7 @@
 /** The filters that select runs, and the option --all, with which a command changes every matching run. */
 
 import { type Command, Option } from 'commander'
-import type { RunStatus } from '../../src/app/index.js'
+import type { RunList, RunStatus } from '../../src/app/index.js'
 import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
 import { RUN_STATUSES } from '../../src/app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
@@ -12,19 +12,24 @@ import type { Context } from '../context.js'
 import { integer, pointInTime } from '../input/arguments.js'
 import { writeResult } from '../output/terminal.js'
 
-const FILTERS = ['status', 'label', 'since', 'until', 'limit'] as const
-const PARTICIPLES = { retry: 'retried', cancel: 'cancelled', terminate: 'terminated', delete: 'deleted' } as const
-const REQUIRED_FILTERS = {
-  retry: '',
-  cancel: '; requires --status',
-  terminate: '; requires --status',
-  delete: '; requires --status or --label',
-}
+const FILTERS = ['status', 'diverged', 'label', 'since', 'until', 'limit'] as const
+const WHICH_RUNS = ['status', 'diverged'] as const
+/** For each command: the word for its result, and the filters of which --all needs one, because it cannot be undone. */
+const VERBS = {
+  retry: { done: 'retried', needs: [] },
+  restart: { done: 'restarted', needs: WHICH_RUNS },
+  complete: { done: 'completed', needs: WHICH_RUNS },
+  override: { done: 'overridden', needs: WHICH_RUNS },
+  cancel: { done: 'cancelled', needs: WHICH_RUNS },
+  terminate: { done: 'terminated', needs: WHICH_RUNS },
+  delete: { done: 'deleted', needs: ['status', 'label'] },
+} as const
 
-type Verb = keyof typeof PARTICIPLES
+export type BulkVerb = keyof typeof VERBS
 
 export interface FilterOptions extends AppCommandOptions {
   readonly status?: RunStatus
+  readonly diverged?: true
   readonly label?: readonly string[]
   readonly since?: number
   readonly until?: number
@@ -44,6 +49,7 @@ export function labelOption(description = 'only runs with this label'): Option {
 export function withFilters(command: Command, defaultLimit?: number): Command {
   return command
     .addOption(new Option('--status <status>', 'only runs with this status').choices(RUN_STATUSES))
+    .option('--diverged', 'only open runs that the current code cannot replay')
     .addOption(labelOption())
     .option(
       '--since <time>',
@@ -56,15 +62,21 @@ export function withFilters(command: Command, defaultLimit?: number): Command {
 }
 
 /** Creates a subcommand of `holdfast workflow` whose first argument is a run, or with --all a workflow. */
-export function runOrAllCommand(verb: Verb, summary: string): Command {
+export function runOrAllCommand(verb: BulkVerb, summary: string, exampleArguments = ''): Command {
+  const example = (target: string) => `holdfast workflow ${verb} ${target} ${exampleArguments}`.trimEnd()
   const examples = [
-    `holdfast workflow ${verb} verify-seller/s-1`,
-    `holdfast workflow ${verb} verify-seller --all --status ${verb === 'delete' ? 'completed' : 'stuck'} --until 7d`,
+    example('verify-seller/s-1'),
+    `${example('verify-seller')} --all --status ${verb === 'delete' ? 'completed' : 'stuck'} --until 7d`,
   ]
+  const requirement = VERBS[verb].needs.length === 0 ? '' : `; requires ${neededFilters(verb)}`
   const command = clusterCommand(verb, { summary, examples })
     .argument('<workflow/id>', 'the run, or with --all only the workflow')
-    .option('--all', `${verb} all runs that match the following filters${REQUIRED_FILTERS[verb]}`)
+    .option('--all', `${verb} all runs that match the following filters${requirement}`)
   return withFilters(command)
+}
+
+function neededFilters(verb: BulkVerb): string {
+  return VERBS[verb].needs.map((name) => `--${name}`).join(' or ')
 }
 
 /** Parses the argument of a command without --all. It refuses filters, which would look like conditions. */
@@ -76,25 +88,29 @@ export function singleRunOf(target: string, options: FilterOptions): EntityName 
   return name
 }
 
-/** Retries, cancels, terminates or deletes all matching runs, and prints their number. */
+/** Applies a change to all matching runs, and prints their number. */
 export async function changeAllRuns(
   context: Context,
-  verb: Verb,
+  verb: BulkVerb,
   workflow: string,
   options: FilterOptions,
+  change: (runs: RunList) => Promise<number>,
 ): Promise<void> {
-  const { status, since, until, limit } = options
+  const { status, diverged, since, until, limit } = options
+  const { done, needs } = VERBS[verb]
   if (workflow.includes('/'))
     throw invalidArgument('the workflow', workflow, 'its name without an id, because of --all')
-  if (verb === 'delete' && status === undefined && options.label === undefined)
-    throw new HoldfastError('INVALID_ARGUMENT', 'delete --all cannot be undone: pass --status or --label')
-  if ((verb === 'cancel' || verb === 'terminate') && status === undefined)
-    throw new HoldfastError(
-      'INVALID_ARGUMENT',
-      `${verb} --all cannot be undone: pass --status running or --status stuck`,
-    )
-  const filter = { workflow, status, labels: parseLabels(options.label), since, until, limit: limit || undefined }
-  const count = await withAppOf(context, options, ['workflow', workflow], (app) => app.listRuns(filter)[verb]())
-  const done = PARTICIPLES[verb]
+  if (needs.length > 0 && needs.every((name) => options[name] === undefined))
+    throw new HoldfastError('INVALID_ARGUMENT', `${verb} --all cannot be undone: pass ${neededFilters(verb)}`)
+  const filter = {
+    workflow,
+    status,
+    diverged,
+    labels: parseLabels(options.label),
+    since,
+    until,
+    limit: limit || undefined,
+  }
+  const count = await withAppOf(context, options, ['workflow', workflow], (app) => change(app.listRuns(filter)))
   await writeResult(context.terminal, options, { [done]: count }, `${count} ${done}`)
 }

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import type { GraphNode, HistoryEvent, Run, RunGraph } from '../../src/app/index.js'
+import type { GraphNode, HistoryEvent, Run, RunGraph, RunList } from '../../src/app/index.js'
 import { RejectedError } from '../../src/app/model/entity/outcome.js'
 import { formatLabels } from '../../src/app/model/workflow/api/labels.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
@@ -9,7 +9,6 @@ import { describeLargeValue, isLargeValue } from '../../src/app/model/workflow/r
 import { isFinished } from '../../src/app/model/workflow/state/run.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
 import {
   changesOf,
   describeAttempt,
@@ -37,7 +36,7 @@ import { printable } from '../output/printable.js'
 import { afterOutput } from '../output/run-output.js'
 import { oneLine, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
-import { type BulkOptions, changeAllRuns, runOrAllCommand, singleRunOf } from './workflow-bulk.js'
+import { type BulkOptions, type BulkVerb, changeAllRuns, runOrAllCommand, singleRunOf } from './workflow-bulk.js'
 
 const CHILDREN_SHOWN = 5
 const FINISHED_STEPS_SHOWN = 50
@@ -49,6 +48,11 @@ interface ChangeOptions extends AppCommandOptions {
   readonly at?: number
   readonly question?: string
   readonly idempotencyKey?: string
+}
+
+/** The repairs that one run and a list of runs have in common. */
+type Repairable<Result> = {
+  [Name in 'restart' | 'complete' | 'override']: (...args: Parameters<RunList[Name]>) => Promise<Result>
 }
 
 /** Creates a subcommand of `holdfast workflow` whose first argument is a run. */
@@ -118,6 +122,17 @@ export function changeRunCommands(context: Context): Command[] {
       const value = parseValue('the value', text)
       return showRun(context, name, options, (run) => change(run, step, value, options))
     }
+  /** Like `withValue`, for a repair that a list of runs has too. */
+  const repair =
+    (
+      verb: BulkVerb,
+      apply: <T>(target: Repairable<T>, step: string, value: unknown, options: ChangeOptions) => Promise<T>,
+    ) =>
+    (target: string, step: string, text: string | undefined, options: ChangeOptions & BulkOptions) => {
+      const value = parseValue('the value', text)
+      if (options.all) return changeAllRuns(context, verb, target, options, (runs) => apply(runs, step, value, options))
+      return showRun(context, singleRunOf(target, options), options, (run) => apply<void>(run, step, value, options))
+    }
   const commands = [
     runCommand('signal', 'send a signal to a run', `verdict '{"ok":true}' --wait`)
       .argument('<signal>', 'the name of the signal')
@@ -138,23 +153,23 @@ export function changeRunCommands(context: Context): Command[] {
         ),
       ),
     retryCommand(context),
-    runCommand(
+    runOrAllCommand(
       'override',
       'replace a signal value or task result, and retry the tasks that failed with it',
       `verdict '{"ok":false}'`,
     )
       .argument('<step>', 'the name of the signal or task')
       .argument('<value>', 'the new value, as JSON')
-      .action(withValue((run, step, value) => run.override(step, value))),
-    runCommand('restart', 'run a step and all later ones again, or start a failed run over', 'check')
+      .action(repair('override', (target, step, value) => target.override(step, value))),
+    runOrAllCommand('restart', 'run a step and all later ones again, or start a failed run over', 'check')
       .argument('[step]', "the step (default: the first of the function's round), or a graph's restart input")
       .argument('[value]', 'the value of the restart input, as JSON')
       .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
-      .action(withValue((run, step, value, { force }) => run.restart(step, { value, force }))),
-    runCommand('complete', 'set the result of a failed step without running it', 'notify true')
+      .action(repair('restart', (target, step, value, { force }) => target.restart(step, { value, force }))),
+    runOrAllCommand('complete', 'set the result of a failed step without running it', 'notify true')
       .argument('<step>', 'the name of the step')
       .argument('[result]', 'its result, as JSON')
-      .action(withValue((run, step, result) => run.complete(step, result))),
+      .action(repair('complete', (target, step, result) => target.complete(step, result))),
   ]
   for (const command of commands)
     command.addOption(
@@ -198,13 +213,10 @@ function updateCommand(context: Context): Command {
 function retryCommand(context: Context): Command {
   return runOrAllCommand('retry', 'retry the failed steps of a run')
     .argument('[step]', 'only this step')
-    .addOption(
-      new Option('--force', 'retry the named step even if that repeats the effects of a child run').conflicts('all'),
-    )
+    .option('--force', 'retry the named step even if that repeats the effects of a child run')
     .action((target: string, step: string | undefined, options: ChangeOptions & BulkOptions & { force?: true }) => {
-      if (options.all && step !== undefined)
-        throw invalidArgument('the step', step, 'none, because --all retries all failed steps')
-      if (options.all) return changeAllRuns(context, 'retry', target, options)
+      if (options.all)
+        return changeAllRuns(context, 'retry', target, options, (runs) => runs.retry(step, { force: options.force }))
       return showRun(context, singleRunOf(target, options), options, async (run) => {
         const retried = await run.retry(step, { force: options.force })
         if (retried > 0) return
@@ -217,7 +229,7 @@ function retryCommand(context: Context): Command {
 function deleteCommand(context: Context): Command {
   const summary = 'permanently delete a finished run, with its history, output and children'
   return runOrAllCommand('delete', summary).action(async (target: string, options: BulkOptions) => {
-    if (options.all) return changeAllRuns(context, 'delete', target, options)
+    if (options.all) return changeAllRuns(context, 'delete', target, options, (runs) => runs.delete())
     const { type, id } = singleRunOf(target, options)
     const existed = await withAppOf(context, options, ['workflow', type], (app) => app.getRun(type, id).delete())
     if (existed) return writeResult(context.terminal, options, { deleted: 1 }, 'deleted')
@@ -228,7 +240,7 @@ function deleteCommand(context: Context): Command {
 
 function endCommand(context: Context, verb: 'cancel' | 'terminate', summary: string): Command {
   return runOrAllCommand(verb, summary).action((target: string, options: BulkOptions) => {
-    if (options.all) return changeAllRuns(context, verb, target, options)
+    if (options.all) return changeAllRuns(context, verb, target, options, (runs) => runs[verb]())
     return showRun(context, singleRunOf(target, options), options, (run) => run[verb]())
   })
 }
@@ -259,7 +271,7 @@ function showRun(
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
 function repairAdvice({ workflow, id, round, nodes, stuckOn }: RunGraph): string {
   if (nodes.some(({ type, status }) => type === 'function' && status === 'stuck'))
-    return 'Fix the code or roll it back, and then use retry or restart: see `holdfast workflow --help`.'
+    return 'Fix the code or roll it back, and the run goes on. Or use retry or restart: see `holdfast workflow --help`.'
   const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
     return `Repair it with ${repairs}: see \`holdfast workflow --help\`.`

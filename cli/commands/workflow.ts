@@ -52,8 +52,8 @@ function listCommand(context: Context): Command {
 }
 
 async function printRuns(terminal: Terminal, db: Holdfast, workflow: StoredEntityType, options: FilterOptions) {
-  const { status, since, until, limit, json } = options
-  const filter = { labels: parseLabels(options.label), since, until }
+  const { status, diverged, since, until, limit, json } = options
+  const filter = { labels: parseLabels(options.label), diverged, since, until }
   let remaining = limit || Number.POSITIVE_INFINITY
   for await (const run of searchRuns(db, workflow, status === undefined ? RUN_STATUSES : [status], filter)) {
     if (remaining === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
@@ -75,7 +75,7 @@ async function printRuns(terminal: Terminal, db: Holdfast, workflow: StoredEntit
 
 function countCommand(context: Context): Command {
   return clusterCommand('count', {
-    summary: 'count the runs of each workflow by status',
+    summary: 'count the runs of each workflow by status, and those that have diverged or use old code',
     examples: ['holdfast workflow count'],
   })
     .argument('[workflow]', 'only this workflow')
@@ -85,8 +85,20 @@ function countCommand(context: Context): Command {
       const counts = await withCluster(context, options, (db) => readCounts(db, options, name))
       const rows = counts.map((each) => [each.app, each.workflow, ...RUN_STATUSES.map((status) => each[status])])
       const headings = ['APP', 'WORKFLOW', ...RUN_STATUSES.map((status) => status.toUpperCase())]
-      await writeResult(context.terminal, options, counts, table(headings, rows))
+      await writeResult(context.terminal, options, counts, table(headings, rows) + formatCodeCounts(counts))
     })
+}
+
+/** Lists the workflows whose open runs are not all known to be fine with the current code. */
+function formatCodeCounts(counts: Awaited<ReturnType<typeof readCounts>>): string {
+  const rows = counts
+    .filter((each) => each.diverged + each.unchecked + each.onOldVersion + each.onOldPatch > 0)
+    .map(({ app, workflow, diverged, unchecked, onOldVersion, onOldPatch, byOldPatch }) => {
+      const patches = Object.entries(byOldPatch).map(([name, runs]) => `${name}: ${runs}`)
+      return [app, workflow, diverged, unchecked, onOldVersion, onOldPatch, oneLine(patches.join(', '))]
+    })
+  const headings = ['APP', 'WORKFLOW', 'DIVERGED', 'NOT CHECKED YET', 'OLD VERSION', 'OLD PATCH', 'BY PATCH']
+  return rows.length === 0 ? '' : `\n${table(headings, rows)}`
 }
 
 function tasksCommand(context: Context): Command {

@@ -291,6 +291,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Runs have a task that has failed permanently or has no worker.
+      # It has no delay, because a deployed app may go to sleep, and export nothing, soon after it has checked its runs.
+      - alert: HoldfastRunsDiverged
+        expr: sum by (app, workflow) (holdfast_host_runs_diverged) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The code cannot replay {{ $value }} open runs. Roll it back, or see `holdfast workflow list --diverged`.
+      - alert: HoldfastRunsOnOldVersion
+        expr: sum by (app, workflow) (holdfast_host_runs_on_old_version) > 0
+        for: 10m
+        labels: { severity: info }
+        annotations:
+          summary: Keep the old version of the function, which {{ $value }} open runs still use. See `holdfast workflow tasks`.
+      - alert: HoldfastRunsOnOldPatch
+        expr: sum by (app, workflow) (holdfast_host_runs_on_old_patch) > 0
+        for: 10m
+        labels: { severity: info }
+        annotations:
+          summary: Keep the old branches of the patches that {{ $value }} open runs have missed. See `holdfast workflow count`.
       - alert: HoldfastConsumerLag
         expr: sum by (app, consumer) (holdfast_host_consumer_lag_commits unless on (job, app) holdfast_host_paused == 1) > 10000
         for: 15m

@@ -115,10 +115,10 @@ describe('holdfast workflow', () => {
     ['cancel waits --status running', '--status selects runs, and requires --all'],
     ['terminate waits/w --since 2h', '--since selects runs, and requires --all'],
     ['cancel waits', 'expected WORKFLOW/ID, or a workflow with --all'],
-    ['terminate waits --all', 'pass --status running or --status stuck'],
+    ['terminate waits --all', 'pass --status or --diverged'],
     ['terminate waits/w --all --status running', 'expected its name without an id'],
-    ['retry waits go --all', '--all retries all failed steps'],
-    ['retry waits --all --force', 'cannot be used with'],
+    ['restart waits --all', 'pass --status or --diverged'],
+    ['retry waits --all --force', 'a name, because force is set'],
     ['retry waits --all --wait', 'cannot be used with'],
     ['start waits/w', "pass the run's id with --id"],
   ])('%s is a usage error', async (line, message) => {

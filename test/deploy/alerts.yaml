@@ -412,6 +412,30 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_host_runs_diverged{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_runs_diverged{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastRunsDiverged",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_runs_on_old_version{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_runs_on_old_version{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastRunsOnOldVersion",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_runs_on_old_patch{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_runs_on_old_patch{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastRunsOnOldPatch",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_host_consumer_lag_commits{app="bad"}', values: 10001x30 }
       - { series: 'holdfast_host_consumer_lag_commits{app="good"}', values: 10000x30 }
     promql_expr_test:

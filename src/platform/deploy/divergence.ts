@@ -9,7 +9,7 @@ const RUNS_SHOWN = 3
 const PREVENTION =
   "Guard the change with ctx.patched, or raise the function's version, which keeps open runs on their release"
 const REPAIR =
-  'runs that diverge become stuck: roll back or fix the code and use `holdfast workflow retry`, `restart` them from the first recorded step that differs, or `cancel` them'
+  'runs that diverge become stuck: a rollback or a fix of the code heals them, or `holdfast workflow restart --all --diverged` takes them back to the first recorded step that differs'
 
 /**
  * Returns warnings about the runs that the release may leave stuck.
@@ -39,21 +39,21 @@ export async function uncheckedRunsWarnings(context: DeployContext, { tasks }: M
   const required = await readRequiredTasks(context)
   const names = tasks.flatMap(({ id }) => (required.includes(id) && /^(.+)\(\)@\d+$/.exec(id)?.[1]) || [])
   if (names.length === 0) return []
-  const problem = `the open runs of ${[...new Set(names)].join(', ')} were not replayed`
-  return [
-    `${problem}; one that has taken a step which this release lacks becomes stuck, and needs \`holdfast workflow restart\``,
-  ]
+  const check = `the open runs of ${[...new Set(names)].join(', ')} are replayed in the background`
+  const outcome = 'which heals those that this release can continue, and marks the others as diverged'
+  return [`${check}, ${outcome}; see \`holdfast workflow count --app ${context.app}\``]
 }
 
-function problemOf({ open, checked, diverged, error }: ReplayReport): string | null {
+function problemOf({ open, checked, diverged, unlisted = 0, error }: ReplayReport): string | null {
   if (error !== undefined) return `the open runs could not be replayed: ${error}`
   const newlyBroken = diverged.filter(({ wasBroken }) => !wasBroken)
-  if (newlyBroken.length === 0) return null
-  return `it breaks ${newlyBroken.length} of the ${checked} runs that were replayed (${open} open):${listOf(newlyBroken)}`
+  const count = newlyBroken.length + unlisted
+  if (count === 0) return null
+  return `it breaks ${count} of the ${checked} runs that were replayed (${open} open):${listOf(newlyBroken, count)}`
 }
 
-function listOf(runs: readonly DivergedRun[]): string {
+function listOf(runs: readonly DivergedRun[], count = runs.length): string {
   const lines = runs.slice(0, RUNS_SHOWN).map(({ workflow, id, difference }) => `${workflow}/${id}: ${difference}`)
-  if (runs.length > RUNS_SHOWN) lines.push(`and ${runs.length - RUNS_SHOWN} more`)
+  if (count > lines.length) lines.push(`and ${count - lines.length} more`)
   return lines.map((line) => `\n  ${line}`).join('')
 }

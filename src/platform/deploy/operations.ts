@@ -82,6 +82,7 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
  * rolled back before. The environment does not change. A deploy in progress is cancelled.
  *
  * Open runs are not replayed first. A rollback is the repair for a bad release, and must not depend on loading code.
+ * Its hosts replay them afterwards, as after any deploy.
  *
  * @throws HoldfastError `NOT_FOUND` if `to` does not exist. `FAILED_PRECONDITION` if there is no earlier release, or it
  * is incompatible with the stored data.

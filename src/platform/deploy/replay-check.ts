@@ -1,15 +1,21 @@
 /**
- * Replays open runs with the code of a release that is not active yet (decision 0083). This runs in the process that
+ * Replays open runs with the code of a release that is not active yet (decisions 0083 and 0188). This runs in the process that
  * loads the release. It only reads from the store, and never calls the body of a step.
  */
 
 import { maskSecrets } from '../../app/model/entity/masking.js'
 import { RejectedError } from '../../app/model/entity/outcome.js'
-import { shardNumber } from '../../app/model/entity/rows.js'
+import { type EntityKey, shardNumber } from '../../app/model/entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/api/types.js'
 import { skipOtherFormat } from '../../app/model/workflow/rows/run-format.js'
-import { functionNodeOf, isFinished } from '../../app/model/workflow/state/run.js'
+import {
+  type FunctionRun,
+  functionNodeOf,
+  isFinished,
+  isFunctionRun,
+  nodesOf,
+} from '../../app/model/workflow/state/run.js'
 import { sampleOpenRuns } from '../../app/runtime/diagnostics/run-sample.js'
 import { openJournal } from '../../app/runtime/storage/inspect/functions.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
@@ -23,10 +29,12 @@ import type { DeployContext } from './types.js'
 
 /** No replay goes on after this time. The runs that are left then count as not checked. */
 export const REPLAY_TIME_MS_MAX = 15_000
-/** Half of them are the oldest runs, which have come furthest, and half the newest, which have used the newest code. */
-const RUNS_PER_FUNCTION_MAX = 100
-/** More runs are listed than are replayed, because some may be pinned to other versions. */
-const CANDIDATES_PER_END = 250
+/** Until then, runs are only sorted by their history, and the first of each kind is replayed. */
+const SORTING_TIME_MS_MAX = REPLAY_TIME_MS_MAX / 2
+/** Twice this many runs of a function are listed, which is more than there is time for. */
+const CANDIDATES_PER_END = 25_000
+/** This many runs are read and replayed at a time, so memory does not grow with their number. */
+const CONCURRENCY = 16
 /** These limits keep the report within one row. */
 const DIVERGED_MAX = 200
 const DIFFERENCE_LENGTH_MAX = 500
@@ -38,18 +46,16 @@ interface Context extends Pick<DeployContext, 'db' | 'app'> {
   readonly clock: Pick<Clock, 'defer' | 'monotonicMs'>
 }
 
-/** The runs of one function that are left to try, and how many have been replayed. */
-interface Sample {
+interface OpenRun {
   readonly workflow: StoredEntityType
-  readonly ids: string[]
-  checked: number
+  readonly id: string
 }
 
 export function hasFunctions(modules: readonly object[]): boolean {
   return [...tasksIn(modules).values()].some(({ isDurable }) => isDurable)
 }
 
-/** Replays one run at a time, so memory does not grow with their number. */
+/** Replays as many runs as there is time for, and first those whose histories differ. */
 export function replayOpenRuns(context: Context, modules: readonly object[], request: ReplayRequest) {
   return new ReplayCheck(context, tasksIn(modules)).run(request)
 }
@@ -57,66 +63,89 @@ export function replayOpenRuns(context: Context, modules: readonly object[], req
 class ReplayCheck {
   readonly #context: Context
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
-  readonly #deadlineMs: number
+  readonly #startedMs: number
   readonly #diverged: DivergedRun[] = []
   #open = 0
+  #checked = 0
+  #unlisted = 0
 
   constructor(context: Context, tasks: ReadonlyMap<string, TaskDefinition>) {
     this.#context = context
     this.#tasks = tasks
-    this.#deadlineMs = context.clock.monotonicMs() + REPLAY_TIME_MS_MAX
+    this.#startedMs = context.clock.monotonicMs()
   }
 
   async run(request: ReplayRequest): Promise<ReplayReport> {
     const { db, app } = this.#context
     const workflows = (await readEntityTypes(db, [app])).filter(({ category }) => category === 'workflow')
-    const samples = await Promise.all(workflows.map((workflow) => this.#sampleOf(workflow, request)))
-    try {
-      await this.#replayInTurns(samples)
-    } catch (error) {
-      if (error !== OUT_OF_TIME) throw error
-    }
-    const checked = samples.reduce((sum, sample) => sum + sample.checked, 0)
-    return { open: Math.max(this.#open, checked), checked, diverged: this.#diverged }
+    // The functions take turns, so that the runs of one do not use up the time of all.
+    const runs = interleave(await Promise.all(workflows.map((workflow) => this.#list(workflow, request))))
+    const postponed = await this.#replayDistinct(runs)
+    await forEachConcurrently(postponed, (run) => this.#replayIf(run, () => true))
+    const checked = this.#checked
+    const unlisted = this.#unlisted > 0 && { unlisted: this.#unlisted }
+    return { open: Math.max(this.#open, checked), checked, diverged: this.#diverged, ...unlisted }
   }
 
   /** A run that is pinned to a version which the release lacks stays on its earlier release, and so does not count. */
-  async #sampleOf(workflow: StoredEntityType, request: ReplayRequest): Promise<Sample> {
+  async #list(workflow: StoredEntityType, request: ReplayRequest): Promise<OpenRun[]> {
     const { db } = this.#context
     const { requiredTasks } = await countRuns(db, workflow)
     const hosted = Object.entries(requiredTasks).filter(([id]) => this.#tasks.get(id)?.isDurable)
     for (const [, runs] of hosted) this.#open += runs
-    if (hosted.length === 0) return { workflow, ids: [], checked: 0 }
+    if (hosted.length === 0) return []
     const ids =
-      request === 'sample'
+      request === 'all'
         ? await sampleOpenRuns(db, workflow, CANDIDATES_PER_END)
         : request.filter((run) => run.workflow === workflow.type).map(({ id }) => id)
-    return { workflow, ids, checked: 0 }
+    return ids.map((id) => ({ workflow, id }))
   }
 
-  /** The functions take turns, so that the long journals of one do not use up the time of all. */
-  async #replayInTurns(samples: readonly Sample[]): Promise<void> {
-    const queue = [...samples]
-    for (let sample = queue.shift(); sample !== undefined; sample = queue.shift()) {
-      const id = sample.ids.shift()
-      if (id === undefined || sample.checked === RUNS_PER_FUNCTION_MAX) continue
-      const isChecked = await this.#maybeReplay(sample.workflow, id).catch(falseIfGone)
-      if (isChecked) sample.checked++
-      queue.push(sample)
+  /**
+   * Replays one run of each kind of history, and returns the runs that are left. Telling the kind takes only the run's
+   * state, which is much cheaper than its journal.
+   */
+  async #replayDistinct(runs: readonly OpenRun[]): Promise<OpenRun[]> {
+    const kinds = new Set<string>()
+    const unsorted: OpenRun[] = []
+    const similar: OpenRun[] = []
+    const isFirstOfKind = (run: OpenRun, state: FunctionRun) => {
+      const kind = kindOfHistory(state)
+      const isFirst = !kinds.has(kind)
+      kinds.add(kind)
+      if (!isFirst) similar.push(run)
+      return isFirst
+    }
+    await forEachConcurrently(runs, async (run) => {
+      if (this.#elapsedMs() >= SORTING_TIME_MS_MAX) unsorted.push(run)
+      else await this.#replayIf(run, (state) => isFirstOfKind(run, state))
+    })
+    // The unsorted runs may be of kinds that have not been seen yet.
+    return [...unsorted, ...similar]
+  }
+
+  /** Replays a run if it is still open, `isWanted` accepts its state, and there is time. */
+  async #replayIf({ workflow, id }: OpenRun, isWanted: (state: FunctionRun) => boolean): Promise<void> {
+    if (this.#elapsedMs() >= REPLAY_TIME_MS_MAX) return
+    const { app, type, shards } = workflow
+    const key = { shard: { app, type, number: shardNumber(id, shards) }, id }
+    try {
+      const run = await readRun(this.#context.db, key).catch(skipOtherFormat)
+      // The function of a stopping run takes no further turn.
+      if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return
+      const task = this.#tasks.get(functionNodeOf(run).spec.target)
+      if (task === undefined || !isWanted(run)) return
+      await this.#replay(key, run, task)
+      this.#checked++
+    } catch (error) {
+      if (error !== OUT_OF_TIME && !isGone(error)) throw error
     }
   }
 
-  async #maybeReplay({ app, type, shards }: StoredEntityType, id: string): Promise<boolean> {
+  async #replay(key: EntityKey, run: FunctionRun, task: TaskDefinition): Promise<void> {
     const { db } = this.#context
-    await this.#pause()
-    const key = { shard: { app, type, number: shardNumber(id, shards) }, id }
-    const run = await readRun(db, key).catch(skipOtherFormat)
-    if (run === undefined) return false
-    const own = run.function && functionNodeOf(run)
-    const task = own && this.#tasks.get(own.spec.target)
-    // The function of a stopping run takes no further turn.
-    if (task === undefined || run.stop !== undefined || isFinished(run.status)) return false
     const { journal, load } = await openJournal(db, key, run)
+    await this.#pause()
     const loadOutcome = async (outcome: JournalOutcome) => {
       await this.#pause()
       return { ...outcome, value: await load(outcome.value) }
@@ -126,27 +155,50 @@ class ReplayCheck {
       journal,
       this.#pause,
     )
-    if (fault === null) return true
+    if (fault === null) return
     const difference = maskSecrets(differenceIn(fault)).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
-    this.#report({ workflow: type, id, difference, wasBroken: run.status === 'stuck' || own!.error !== null })
-    return true
+    const wasBroken = run.status === 'stuck' || functionNodeOf(run).error !== null
+    this.#report({ workflow: key.shard.type, id: key.id, difference, wasBroken })
   }
 
   /** Runs that were broken already must not crowd out those that keep the release from being activated. */
   #report(run: DivergedRun): void {
     const alike = this.#diverged.filter(({ wasBroken }) => wasBroken === run.wasBroken)
     if (alike.length < DIVERGED_MAX) this.#diverged.push(run)
+    else if (!run.wasBroken) this.#unlisted++
+  }
+
+  #elapsedMs(): number {
+    return this.#context.clock.monotonicMs() - this.#startedMs
   }
 
   readonly #pause = async (): Promise<void> => {
     const { clock } = this.#context
     await new Promise<void>((resolve) => clock.defer(resolve))
-    if (clock.monotonicMs() >= this.#deadlineMs) throw OUT_OF_TIME
+    if (this.#elapsedMs() >= REPLAY_TIME_MS_MAX) throw OUT_OF_TIME
   }
 }
 
-function falseIfGone(error: unknown): false {
-  if (error instanceof RejectedError || (error instanceof HoldfastError && GONE_CODES.includes(error.code)))
-    return false
-  throw error
+/** Runs that wait at the same steps after the same number of turns have most likely taken the same path. */
+function kindOfHistory(run: FunctionRun): string {
+  const steps = nodesOf(run).map(({ name, asked }) => `${name} after ${asked?.after}`)
+  return [functionNodeOf(run).spec.target, run.function.entries, run.function.oldPatches, ...steps].join()
+}
+
+function interleave<T>(lists: readonly (readonly T[])[]): T[] {
+  const length = Math.max(0, ...lists.map((list) => list.length))
+  return Array.from({ length }, (_, index) => lists.flatMap((list) => list[index] ?? [])).flat()
+}
+
+async function forEachConcurrently<T>(items: readonly T[], action: (item: T) => Promise<void>): Promise<void> {
+  // The concurrent calls share one iterator, so each item is handled once.
+  const remaining = items.values()
+  const handleRemaining = async () => {
+    for (const item of remaining) await action(item)
+  }
+  await Promise.all(Array.from({ length: CONCURRENCY }, handleRemaining))
+}
+
+function isGone(error: unknown): boolean {
+  return error instanceof RejectedError || (error instanceof HoldfastError && GONE_CODES.includes(error.code))
 }

@@ -78,7 +78,7 @@ export interface RunName {
 }
 
 /** Which open runs to replay with a release. */
-export type ReplayRequest = 'sample' | readonly RunName[]
+export type ReplayRequest = 'all' | readonly RunName[]
 
 export interface DivergedRun extends RunName {
   readonly difference: string
@@ -92,6 +92,8 @@ export interface ReplayReport {
   readonly open: number
   readonly checked: number
   readonly diverged: readonly DivergedRun[]
+  /** How many more runs that work now have diverged, for which `diverged` has no room. */
+  readonly unlisted?: number
   /** Why the check has no result. */
   readonly error?: string
 }

@@ -53,7 +53,7 @@ export class DueTracker {
     this.#isReading = true
     this.nextReadMs = nowMs + RETRY_MS
     try {
-      if (!(await this.#isStillVacant(plan, nowMs))) await this.#read(manifest, nowMs)
+      if (!(await this.#isStillVacant(plan, nowMs))) await this.#read(manifest, plan, nowMs)
       this.#failures = 0
     } catch (error) {
       this.#vacancy = null
@@ -77,9 +77,9 @@ export class DueTracker {
     return (await this.#db.getEntry(keys.registryChanged(this.#app)))?.version === vacancy.registryVersion
   }
 
-  async #read(manifest: Manifest, nowMs: number): Promise<void> {
+  async #read(manifest: Manifest, { generation }: Plan, nowMs: number): Promise<void> {
     const registry = await readRegistry(this.#db, this.#app)
-    this.due = await this.#reader.nextDue(manifest, registry)
+    this.due = await this.#reader.nextDue(manifest, registry, generation)
     const isVacant = [...registry.hosts.values()].every(({ silentSinceMs }) => silentSinceMs !== null)
     this.#vacancy = isVacant ? { registryVersion: registry.version, untilMs: nowMs + FULL_READ_INTERVAL_MS } : null
   }

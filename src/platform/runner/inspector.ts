@@ -79,7 +79,7 @@ export class Inspector {
     if (isWanted()) {
       const stop = every(ports.clock, DEPLOY_HEARTBEAT_MS, () => void refresh().catch(onError))
       const row = await ports.processes
-        .inspect(source, isWanted, mayMigrate ? { mayMigrate } : { mayMigrate, replays: 'sample' })
+        .inspect(source, isWanted, mayMigrate ? { mayMigrate } : { mayMigrate, replays: 'all' })
         .then((loaded) => this.#compareWithActive(spec, loaded, isWanted))
         .finally(stop)
       if (!isInterrupted) return this.#write(pass, row)
@@ -89,8 +89,8 @@ export class Inspector {
   }
 
   /**
-   * Marks the runs that the active release cannot replay either. A run that waits does not notice that it has diverged,
-   * and would otherwise block every later deploy.
+   * Marks the runs that the active release cannot replay either. The hosts may not have found them yet, and they
+   * must not block the next deploy.
    */
   async #compareWithActive(spec: AppSpec, row: ManifestRow, isWanted: () => boolean): Promise<ManifestRow> {
     if ('error' in row || row.replay === undefined || spec.release === null) return row

@@ -15,11 +15,13 @@ import {
   type ShardKey,
   type ShardRecord,
 } from '../../app/model/entity/rows.js'
+import { functionVersionOf } from '../../app/model/workflow/api/task-label.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
 import type { Registry } from '../../app/runtime/routing/registry.js'
 import { readConsumer } from '../../app/runtime/storage/inspect/consumers.js'
 import { readShardRecords, shardsOf } from '../../app/runtime/storage/inspect/lists.js'
+import { openRunsIn } from '../../app/runtime/storage/inspect/run-code.js'
 import type { Holdfast } from '../../client/types.js'
 import type { Manifest, ManifestType } from '../deploy/manifest.js'
 
@@ -43,6 +45,8 @@ interface ShardWork {
   readonly due: Due
   /** The time from which the oldest data that can expire counts its age. */
   readonly oldestMs: number
+  /** The generation with whose code all open runs have been replayed. It is Infinity without open runs. */
+  readonly replayedGeneration: number
 }
 
 /** Reads the pending work of one app. It scans only the shards that have changed since its last read. */
@@ -57,12 +61,14 @@ export class DueReader {
   }
 
   /** Considers only the types in the manifest, because no host could do the work of a dropped one. */
-  async nextDue(manifest: Manifest, { entityTypes, indexes }: Registry): Promise<Due> {
+  async nextDue(manifest: Manifest, { entityTypes, indexes }: Registry, generation: number): Promise<Due> {
     let due = NOTHING_DUE
     for (const type of manifest.types.filter((each) => entityTypes.has(each.type))) {
       if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
       const catalog = indexes.get(type.type)
       if (catalog !== undefined) due = earliest(due, await this.#readIndexes(type, catalog))
+      const hasFunction = manifest.tasks.some(({ id }) => functionVersionOf(type.type, id) !== null)
+      const replaying = { atMs: 0, reason: `replaying the open runs of ${type.type}` }
       const keptMs = lifetimeMs(type, manifest, entityTypes)
       const reason = `deleting expired data of ${type.type}`
       const shards = shardsOf({ app: this.#app, ...type })
@@ -70,8 +76,10 @@ export class DueReader {
         const works = await Promise.all(
           shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(type, shard)),
         )
-        for (const work of works)
-          if (work !== null) due = earliest(due, work.due, { atMs: work.oldestMs + keptMs, reason })
+        for (const work of works.filter((each) => each !== null)) {
+          due = earliest(due, work.due, { atMs: work.oldestMs + keptMs, reason })
+          if (hasFunction && work.replayedGeneration < generation) due = earliest(due, replaying)
+        }
       }
     }
     return due
@@ -99,7 +107,7 @@ export class DueReader {
     const name = `${shard.type}/${shard.number}`
     const known = this.#shards.get(name)
     if (known?.stamp === stamp) return known
-    const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
+    const finished = Object.keys(record.counts ?? {}).filter((name) => !/[@#]/.test(name) && isFinished(name))
     const [timer, isBusy, expiring, ...ended] = await Promise.all([
       this.#first(keys.index(shard, 'timers'), parseTimerKey),
       this.#hasTasks(shard, record),
@@ -114,7 +122,7 @@ export class DueReader {
       timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
     )
     const oldestMs = Math.min(...[expiring, ...ended].flatMap((entry) => entry?.ms ?? []))
-    const work = { stamp, due, oldestMs }
+    const work = { stamp, due, oldestMs, replayedGeneration: replayedGenerationOf(record) }
     this.#shards.set(name, work)
     return work
   }
@@ -129,6 +137,11 @@ export class DueReader {
     for await (const { key } of this.#db.scan({ prefix, limit: 1, keysOnly: true })) return parse(key as RowKey)
     return null
   }
+}
+
+function replayedGenerationOf(record: ShardRecord): number {
+  if (openRunsIn(record) === 0) return Number.POSITIVE_INFINITY
+  return record.replayCheck?.unchecked === 0 ? record.replayCheck.generation : 0
 }
 
 function dueOfTimerEntry(

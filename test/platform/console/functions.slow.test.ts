@@ -174,13 +174,13 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
   })
 
   it('restarts the diverged run with the new code', async () => {
-    // A run cannot be restarted during one of its automatic attempts, which are soon seconds apart.
-    const failures = async () => (await app.getRun('order', 'old').graph()).nodes[0]!.failures
+    // A run cannot be restarted during one of its automatic attempts. They end when the check of open runs marks it.
+    const status = async () => (await app.getRun('order', 'old').graph()).status
     await page.getByText('Restart…').click()
     await page.getByLabel('Step to restart from').fill('charge')
     await page.locator('#restart').getByLabel("This can't be undone").first().check()
     await screenshot('restart')
-    await expect.poll(failures, LONG_WAIT).toBeGreaterThan(Math.max(1, await failures()))
+    await expect.poll(status, LONG_WAIT).toBe('stuck')
     await click('button', 'Restart run')
     expect(await text()).toContain('Restarted from charge.')
     await live('#status').toBe('completed')

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type App, NonRetryableError, type WorkflowContext, workflow } from '../../../src/app/index.js'
+import { type App, NonRetryableError, type RunCounts, type WorkflowContext, workflow } from '../../../src/app/index.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
 import { REPLAY_TIME_MS_MAX, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
 import { errorOf } from '../../app/runtime/entities/fixtures.js'
@@ -26,10 +26,12 @@ function release(part: Part, version = 1) {
 
 interface Shop {
   readonly platform: Platform
-  readonly app: Pick<App, 'getRun'>
+  readonly app: Pick<App, 'getRun' | 'listRuns'>
   /** Starts runs one after the other, each with its id as its input. */
   start(...ids: string[]): Promise<void>
   finish(id: string): Promise<unknown>
+  /** Waits until the app has no host, and counts its runs. */
+  onceAsleep(): Promise<RunCounts>
 }
 
 /** Deploys the first release, and starts the run `a`. */
@@ -45,8 +47,12 @@ function withShop(first: Part, body: (shop: Shop) => Promise<void>): Promise<voi
       await app.getRun('order', id).signal('go')
       return app.getRun('order', id).result({ timeout: '5m' })
     }
+    const onceAsleep = async () => {
+      await platform.untilAsleep(120_000)
+      return app.listRuns({ workflow: 'order' }).counts()
+    }
     await start('a')
-    await body({ platform, app, start, finish })
+    await body({ platform, app, start, finish, onceAsleep })
   })
 }
 
@@ -56,7 +62,7 @@ describe('a release that would break an open run', () => {
       const error = await errorOf(platform.deploy(release(pay)))
       expect(error).toMatch(/^FAILED_PRECONDITION.*breaks 1 of the 1 runs that were replayed \(1 open\)/)
       expect(error).toMatch(/order\/a: .*has the inline step charge, but the code asks for the inline step pay\n/)
-      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*workflow retry.*restart/)
+      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*rollback.*restart --all --diverged/)
       expect([(await platform.status()).release, await finish('a')]).toEqual([1, 'charged'])
     }))
 
@@ -69,7 +75,7 @@ describe('a release that would break an open run', () => {
   it('is activated with a warning if that is allowed, and a restart repairs the run', () =>
     withShop(charge, async ({ platform, app, finish }) => {
       const { warnings } = await platform.deploy(release(pay), { allowDivergence: true })
-      expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*workflow retry.*restart/s)])
+      expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*rollback.*restart/s)])
       await app.getRun('order', 'a').restart()
       expect(await finish('a')).toBe('paid')
     }))
@@ -87,14 +93,23 @@ describe('a release that would break an open run', () => {
     })
   })
 
-  it('can be activated by a rollback, which says that it has not replayed', () =>
-    withShop(charge, async ({ platform, start, finish }) => {
+  it('can be activated by a rollback, after which that run is found', () =>
+    withShop(charge, async ({ platform, start, finish, onceAsleep }) => {
       await finish('a')
       await platform.deploy(release(pay))
       await start('b')
       expect((await rollback(platform.context())).warnings).toEqual([
-        expect.stringContaining('the open runs of order were not replayed'),
+        expect.stringContaining('the open runs of order are replayed in the background'),
       ])
+      expect(await onceAsleep()).toMatchObject({ stuck: 1, diverged: 1, unchecked: 0 })
+    }))
+
+  it('marks the run although it never wakes, and a rollback clears the mark', () =>
+    withShop(charge, async ({ platform, onceAsleep }) => {
+      await platform.deploy(release(pay), { allowDivergence: true })
+      expect(await onceAsleep()).toMatchObject({ stuck: 1, diverged: 1 })
+      await rollback(platform.context())
+      expect(await onceAsleep()).toMatchObject({ running: 1, diverged: 0 })
     }))
 })
 
@@ -128,7 +143,7 @@ describe('a release is activated', () => {
       async ({ platform }) => expect((await platform.deploy(release(pay))).warnings).toEqual(unrepaired),
     ))
 
-  it('if the run diverges under the active release too, but has not noticed', () =>
+  it('if the run diverges under the active release too', () =>
     withShop(charge, async ({ platform, start }) => {
       await platform.deploy(release(pay), { allowDivergence: true })
       await start('b')
@@ -140,24 +155,48 @@ describe('a release is activated', () => {
 describe('of many open runs', () => {
   const ids = Array.from({ length: 119 }, (_, index) => `r${index}`)
 
-  it('the 50 oldest and the 50 newest are replayed', () =>
+  it('all are replayed, and the one that would break is found', () =>
     withShop(charge, async ({ platform, start }) => {
       await start(...ids)
-      for (const id of ['a', 'r48', 'r69', 'r118'])
-        expect(await errorOf(platform.deploy(release(payOnly(id))))).toContain(`(120 open):\n  order/${id}:`)
-      expect((await platform.deploy(release(payOnly('r60')))).replayed).toEqual({ checked: 100, open: 120 })
+      const error = await errorOf(platform.deploy(release(payOnly('r60'))))
+      expect(error).toContain('breaks 1 of the 120 runs that were replayed (120 open):\n  order/r60:')
     }))
 
-  it('only those are replayed for which there is time', () =>
-    withShop(charge, async ({ platform, start }) => {
-      await start(...ids.slice(0, 29))
+  it('those with different histories are replayed first, and only as many as there is time for', () => {
+    const withRareStep =
+      (name: string): Part =>
+      async (ctx, id) => {
+        await charge(ctx, id)
+        if (id === 'r30') await ctx.step(name, () => {})
+      }
+    return withShop(withRareStep('refund'), async ({ platform, start }) => {
+      await start(...ids.slice(0, 59))
       let offsetMs = 0
       const clock = { defer: (action: () => void) => platform.clock.defer(action), monotonicMs: () => offsetMs }
       const lengthy: Part = (ctx, id) => {
         offsetMs += REPLAY_TIME_MS_MAX / 10
-        return charge(ctx, id)
+        return withRareStep('credit')(ctx, id)
       }
-      const report = await replayOpenRuns({ ...platform.context(), clock }, release(lengthy).load(), 'sample')
-      expect(report).toEqual({ open: 30, checked: 10, diverged: [] })
+      const report = await replayOpenRuns({ ...platform.context(), clock }, release(lengthy).load(), 'all')
+      expect(report).toMatchObject({ open: 60, checked: 10, diverged: [{ id: 'r30' }] })
+    })
+  })
+
+  it('those that are left when the only host crashes are replayed by another, and the app then sleeps', () =>
+    withShop(charge, async ({ platform, app, start, onceAsleep }) => {
+      await start(...ids)
+      await onceAsleep()
+      let replays = 0
+      const crashing: Part = (ctx, id) => {
+        const [host] = platform.children()
+        if (host !== undefined && ++replays === 30) platform.clock.defer(() => host.kill('it ran out of memory'))
+        return pay(ctx, id)
+      }
+      const deployed = platform.deploy(release(crashing), { allowDivergence: true, minHealthyTime: 0 })
+      await deployed.catch(() => {})
+      const runs = app.listRuns({ workflow: 'order' })
+      await platform.until('all runs are marked', async () => (await runs.counts()).diverged === 120, 120_000)
+      expect(await onceAsleep()).toMatchObject({ diverged: 120, unchecked: 0 })
+      expect([platform.counts.hosts, (await platform.status()).release]).toEqual([expect.toSatisfy((n) => n >= 3), 2])
     }))
 })

@@ -137,7 +137,7 @@ describe('an app stays awake', () => {
       await touch(platform)
       await setStopped(platform.context(), true)
       const { manifest } = await platform.deploy(exporting(note({ expireAfter: '30m' })))
-      const due = await new DueReader(platform.db, APP).nextDue(manifest, await readRegistry(platform.db, APP))
+      const due = await new DueReader(platform.db, APP).nextDue(manifest, await readRegistry(platform.db, APP), 1)
       expect(due).toEqual({ atMs: 0, reason: 'applying the new expireAfter of note' })
       await setStopped(platform.context(), false)
       await platform.untilAsleep()

@@ -132,8 +132,22 @@ export interface StoredShardSummary {
   readonly failures?: Readonly<Partial<Record<FailureKind, number>>> | undefined
   /** The declared indexes that every owner must maintain, and how far they are built. */
   readonly indexes?: IndexProgress | undefined
+  readonly replayCheck?: ReplayCheckProgress | undefined
   /** Index entries that have not been written as rows yet. Read these before scanning an index. */
   readonly bufferedEntries?: readonly RunIndexEntry[]
+}
+
+/** How far the open runs of a shard have been replayed with the current code. See replay-checker.ts. */
+export interface ReplayCheckProgress {
+  /** These three describe that code, as in `Fleet`. */
+  readonly fingerprint: number
+  readonly generation: number
+  readonly version: number
+  /** The runs whose ids have hashes from `start` up to `start + offset`, modulo 2^32, have been replayed. */
+  readonly start: number
+  readonly offset: number
+  /** The number of runs that are left. */
+  readonly unchecked: number
 }
 
 /** The row that names a shard's owner. Every batch of the owner checks and rewrites it. See `Fence`. */

@@ -58,6 +58,7 @@ export class ShardSummary {
   expireAfterMs: number
   failures: StoredShardSummary['failures']
   indexes: StoredShardSummary['indexes']
+  replayCheck: StoredShardSummary['replayCheck']
   #changes: number
   #batches = 0
   /** The indexes that were ready as of the last batch. */
@@ -82,6 +83,7 @@ export class ShardSummary {
       failures,
       counts = {},
       indexes,
+      replayCheck,
       bufferedEntries = [],
     }: StoredShardSummary = {},
   ) {
@@ -97,6 +99,7 @@ export class ShardSummary {
     this.#changes = changes
     this.#shard = shard
     this.indexes = indexes
+    this.replayCheck = replayCheck
     this.#readyIndexes = indexes?.ready ?? []
     this.#counts = new Map(Object.entries(counts))
     this.#buffered = new Map(bufferedEntries.map((entry) => [entryIdOf(entry), { entry, batch: 0 }]))
@@ -108,6 +111,7 @@ export class ShardSummary {
       lastCommitAt,
       changes: this.#changes,
       ...(this.indexes && { indexes: this.indexes }),
+      ...(this.replayCheck && { replayCheck: this.replayCheck }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(this.erasedRuns && { erasedRuns: this.erasedRuns }),
       ...(this.frozenRuns && { frozenRuns: this.frozenRuns }),

@@ -303,6 +303,8 @@ export type WorkerRequest =
   | { readonly op: 'slots'; readonly task: string; readonly count: number }
   /** Starts a job. The worker replies once it is done with the job, or with OVERLOADED if it has no free slot. */
   | { readonly op: 'run'; readonly job: Job }
+  /** Replays the function of a job without running the job. The reply is an encoded `ReplayResult`. */
+  | { readonly op: 'replay'; readonly job: Job }
   /**
    * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
    * After `abort` the worker forgets the job. After `cancel` it reports when the handler has ended. `wake` tells the
@@ -456,7 +458,7 @@ export function requestBytes(request: HostRequest): number {
 }
 
 export function workerRequestBytes(request: WorkerRequest): number {
-  return request.op === 'run'
+  return 'job' in request
     ? jobNameBytes(request.job) + request.job.args.length + (request.job.progress?.length ?? 0)
     : 16 * ITEM_BYTES
 }

@@ -1,10 +1,24 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { shardNumber } from '../../model/entity/rows.js'
 import { expectLabels } from '../../model/workflow/api/labels.js'
-import type { RunCounts, RunFilter, RunList, RunSummary } from '../../model/workflow/api/run-types.js'
+import type {
+  RestartRunOptions,
+  RetryRunOptions,
+  RunCounts,
+  RunFilter,
+  RunList,
+  RunSummary,
+} from '../../model/workflow/api/run-types.js'
+import { isFinished } from '../../model/workflow/state/run.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns, selectOpenRuns } from '../storage/inspect/runs.js'
 import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
@@ -31,13 +45,16 @@ export class RunQuery implements RunList {
       workflow: 'a string or an object',
       status: 'a string or undefined',
       labels: 'an object or undefined',
+      diverged: 'true or false or undefined',
       since: 'a number or a Date or undefined',
       until: 'a number or a Date or undefined',
       after: 'an object or undefined',
       limit: 'a whole number or undefined',
     })
     expectLabels(filter.labels)
-    const { status, after } = filter
+    const { status, diverged, after } = filter
+    // Ignoring `false` would select the very runs that the caller wants to leave out.
+    if (diverged !== undefined && diverged !== true) throw invalidArgument('diverged', diverged, 'true or undefined')
     if (status !== undefined && !RUN_STATUSES.includes(status))
       throw invalidArgument('status', status, RUN_STATUSES.join(', '))
     if (after !== undefined) {
@@ -58,8 +75,37 @@ export class RunQuery implements RunList {
     return countRuns(this.#context.db, await this.#registration(), this.#filter.labels)
   }
 
-  retry(): Promise<number> {
-    return this.#forEachOpen('retried', async (run) => (await run.retrySteps()) > 0)
+  async retry(step?: string, options: RetryRunOptions = {}): Promise<number> {
+    expectArgument('the step', step, 'a string or undefined')
+    expectOptions(options, { force: 'true or false or undefined' })
+    if (options.force && step === undefined) throw invalidArgument('the step', step, 'a name, because force is set')
+    if (this.#selectsEndedRuns)
+      return this.#forEachEnded('retried', async (run) => (await run.retry(step, options)) > 0)
+    // Without a step, a run that needs a decision has nothing to retry, which is no reason to fail.
+    const retry = (run: RunHandle) =>
+      step === undefined ? run.retrySteps().catch(zeroIfRejected) : run.retrySteps(step, options.force)
+    return this.#forEachOpen('retried', async (run) => (await retry(run)) > 0)
+  }
+
+  async restart(step?: string, options: RestartRunOptions = {}): Promise<number> {
+    expectArgument('the step', step, 'a string or undefined')
+    expectArgument('the options', options, 'an object')
+    const restart = (run: RunHandle) => run.restart(step, options).then(() => true)
+    if (this.#selectsEndedRuns) return this.#forEachEnded('restarted', restart)
+    // A restart would also bring back a run that has ended since it was selected.
+    return this.#forEachOpen('restarted', async (run) => !isFinished(await run.readStatus()) && restart(run))
+  }
+
+  async complete(step: string, result?: unknown, ...extra: unknown[]): Promise<number> {
+    expectArgument('the step', step, 'a string')
+    expectNoExtraArguments('listRuns(…).complete', extra, ONE_VALUE)
+    return this.#forEachOpen('repaired', (run) => run.complete(step, result).then(() => true))
+  }
+
+  async override(step: string, data: unknown, ...extra: unknown[]): Promise<number> {
+    expectArgument('the step', step, 'a string')
+    expectNoExtraArguments('listRuns(…).override', extra, ONE_VALUE)
+    return this.#forEachOpen('repaired', (run) => run.override(step, data).then(() => true))
   }
 
   cancel(): Promise<number> {
@@ -78,7 +124,7 @@ export class RunQuery implements RunList {
       isLimited ? [] : await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter),
     )
     for await (const { id } of this) ids.add(id)
-    return this.#forEach('deleted', [...ids], (run) => run.delete().catch(failIfOpen))
+    return this.#forEach('deleted', [...ids], (run) => run.delete())
   }
 
   /**
@@ -86,7 +132,18 @@ export class RunQuery implements RunList {
    * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
    */
   async #forEachOpen(verb: string, action: (run: RunHandle) => Promise<boolean>): Promise<number> {
-    return this.#forEach(verb, await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter), action)
+    const ids = await selectOpenRuns(this.#context.db, await this.#registration(), this.#filter)
+    return this.#forEach(verb, ids, (run) => action(run).catch(falseIfEnded))
+  }
+
+  get #selectsEndedRuns(): boolean {
+    return isFinished(this.#filter.status ?? 'running')
+  }
+
+  async #forEachEnded(verb: string, action: (run: RunHandle) => Promise<boolean>): Promise<number> {
+    const ids: string[] = []
+    for await (const { id } of this) ids.push(id)
+    return this.#forEach(verb, ids, action)
   }
 
   /** Applies `action` to the runs concurrently, and counts those for which it returns true. `verb` is for the error. */
@@ -103,9 +160,8 @@ export class RunQuery implements RunList {
       try {
         if (unreachableShards.has(shard)) skipped++
         else if (await action(new RunHandle(this.#context, this.#workflow, id))) changed++
-      } catch (error) {
-        // A rejection means that the run has finished in the meantime.
-        if (error instanceof RejectedError) return
+      } catch (thrown) {
+        const error = thrown instanceof RejectedError ? refusalOf(thrown) : thrown
         if (!(error instanceof HoldfastError)) throw error
         failures.push({ id, error })
         if (!RUN_ERROR_CODES.includes(error.code)) unreachableShards.add(shard)
@@ -118,7 +174,7 @@ export class RunQuery implements RunList {
     if (failures.length === 0) return changed
     const { id, error } = failures[0]!
     const progress = `${changed} runs of ${this.#workflow} were ${verb}, but ${failures.length + skipped} may remain`
-    const message = `${progress}; fix the cause and repeat. Run ${id}: ${error.message}`
+    const message = `${progress}; fix the cause and repeat this for those. Run ${id}: ${error.message}`
     // After a partial success the code must be OUTCOME_UNKNOWN, because every other code promises that nothing has
     // changed.
     if (changed > 0 || failures.some((each) => each.error.mayHaveBeenApplied))
@@ -131,10 +187,18 @@ export class RunQuery implements RunList {
   }
 }
 
-/**
- * `#forEach` ignores rejections. But a run that is too active to be deleted must be reported, because the caller may be
- * erasing a user's data. So this turns the rejection into an error.
- */
-function failIfOpen(error: unknown): never {
-  throw error instanceof RejectedError ? new HoldfastError('FAILED_PRECONDITION', String(error.details)) : error
+/** A run that refuses a repair, or is too active to be deleted, must be reported like any other that remains. */
+function refusalOf({ details }: RejectedError): HoldfastError {
+  return new HoldfastError('FAILED_PRECONDITION', String(details))
+}
+
+/** A run that was selected as open may have ended since. */
+function falseIfEnded(error: unknown): false {
+  if (error instanceof RejectedError && (error.code === 'FINISHED' || error.code === 'NOT_FOUND')) return false
+  throw error
+}
+
+function zeroIfRejected(error: unknown): 0 {
+  if (error instanceof RejectedError) return 0
+  throw error
 }

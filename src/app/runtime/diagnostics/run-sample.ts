@@ -8,7 +8,7 @@ import { OPEN_STATUSES } from '../storage/inspect/runs.js'
 const SCAN_CONCURRENCY = 16
 
 /**
- * Picks a sample of a workflow's unfinished runs: the `count` oldest and the `count` newest, by the time at which they
+ * Picks a sample of a workflow's unfinished runs: about the `count` oldest and the `count` newest, by the time at which they
  * got their current status. The ids alternate (oldest, newest, second oldest, …), so that any prefix covers both ends.
  * Some of the runs may have ended meanwhile.
  */
@@ -28,11 +28,13 @@ export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, c
       ),
     )
     .values()
+  // Ids are spread evenly over the shards, so each gives its share.
+  const limit = Math.ceil(count / workflow.shards)
   // Read both ends of each index. The concurrent calls share one iterator, so each prefix is handled once.
   const scanRemaining = async () => {
     for (const prefix of prefixes) {
       for (const reverse of [false, true]) {
-        for await (const { key } of db.scan({ prefix, reverse, limit: count, keysOnly: true }))
+        for await (const { key } of db.scan({ prefix, reverse, limit, keysOnly: true }))
           add(decodeIndexEntry(key as RowKey))
       }
     }

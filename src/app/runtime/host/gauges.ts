@@ -6,6 +6,7 @@ import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../base/metr
 import { readConsumer } from '../storage/inspect/consumers.js'
 import { readLimiter } from '../storage/inspect/limits.js'
 import { readIndexKeys, shardsOf } from '../storage/inspect/lists.js'
+import { codeCountsOf, fleetOf } from '../storage/inspect/run-code.js'
 import type { ShardOwner } from './owner.js'
 
 const CONCURRENT_SHARDS = 8
@@ -74,7 +75,7 @@ export class HostGauges implements GaugeSource {
   }
 
   async #readShard(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
-    const { definitions, ports } = this.#owner
+    const { definitions, ports, router } = this.#owner
     const { type } = shard
     const suspended = ['suspended_entities', await this.#count(shard, 'suspended'), type] as const
     const record = await ports.db.get<ShardRecord>(keys.shardRecord(shard))
@@ -84,7 +85,16 @@ export class HostGauges implements GaugeSource {
       return [suspended, deadLetters, ['large_entities', record?.failures?.size ?? 0, type], ...limits]
     }
     const { running = 0, stuck = 0 } = record?.counts ?? {}
-    return [suspended, ['runs_running', running, type], ['runs_stuck', stuck, type]]
+    const code = codeCountsOf(type, [record], fleetOf(type, router.directory.hosts))
+    return [
+      suspended,
+      ['runs_running', running, type],
+      ['runs_stuck', stuck, type],
+      ['runs_diverged', code.diverged, type],
+      ['runs_unchecked', code.unchecked, type],
+      ['runs_on_old_version', code.onOldVersion, type],
+      ['runs_on_old_patch', code.onOldPatch, type],
+    ]
   }
 
   /**

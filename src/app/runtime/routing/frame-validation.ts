@@ -174,6 +174,7 @@ const isJob = objectOf({
 const isWorkerRequest = byOp({
   slots: { task: isText, count: isCount },
   run: { job: isJob },
+  replay: { job: isJob },
   follow: { name: isText },
   cancel: { name: isText },
   abort: { name: isText },

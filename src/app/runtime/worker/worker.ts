@@ -17,11 +17,14 @@ import { concurrencyOf, type TaskDefinition } from '../../model/workflow/api/tas
 import type { JobOutcome } from '../../model/workflow/jobs/jobs.js'
 import {
   DONE,
+  failureOf,
+  type HostReply,
   type Job,
   jobNameBytes,
   overloaded,
   type Respond,
   type RunRequest,
+  unavailable,
   type WorkerRequest,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
@@ -30,6 +33,7 @@ import { RunValues } from '../storage/values/run-values.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import { ExecutionCache } from './functions/execution-cache.js'
 import { type FunctionHost, FunctionJob } from './functions/function-job.js'
+import { replayForOwner } from './functions/replay-request.js'
 import type { OutputChannel } from './output-sender.js'
 import { Suspects } from './suspects.js'
 import { TaskSlots } from './task-slots.js'
@@ -146,6 +150,8 @@ export class Worker implements FunctionHost {
       case 'wake':
         this.#jobs.get(request.name)?.wake?.()
         return respond(DONE)
+      case 'replay':
+        return void this.#replay(request.job).then(respond, (error) => respond(failureOf(error)))
       case 'list':
         return respond({ type: 'jobs', jobs: this.#list(request) })
       default:
@@ -250,6 +256,13 @@ export class Worker implements FunctionHost {
    */
   #takesJobs(): boolean {
     return !this.isDraining && this.ports.assignment?.hasLease() !== false
+  }
+
+  async #replay(job: Job): Promise<HostReply> {
+    const task = this.#tasks.get(job.task)
+    const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, job) : null
+    if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${job.task} now`)
+    return { type: 'outcomes', outcomes: [encode(result)] }
   }
 
   #maybeAccept(owner: object, job: Job): boolean {

@@ -66,7 +66,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     ? []
     : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
   const which =
-    (filter.labels ?? filter.since ?? filter.until) === undefined
+    (filter.labels ?? filter.diverged ?? filter.since ?? filter.until) === undefined
       ? `all stuck runs (${count(counts.stuck)})`
       : 'the stuck runs that match this search'
   return {
@@ -80,14 +80,31 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
           'bad',
           `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`,
         ),
+      codeNotes(counts, { app, type }),
       statusTiles(request, [counts], PATHS.runs, { app, type }),
       filter.status === 'stuck' &&
         counts.stuck > 0 &&
         action(urlOf(PATHS.runs, { app, type, ...filter }), `Retry the failed tasks of ${which}`),
       list,
       section('Tasks required by open runs', table(['Task', 'Runs', 'Workers'], taskRows)),
+      oldCodeSection(counts),
     ],
   }
+}
+
+function codeNotes({ diverged, unchecked }: RunCounts, params: Params): Content {
+  const list = link(PATHS.runs, { ...params, diverged: 'yes' }, `Diverged runs: ${count(diverged)}.`)
+  const advice = 'The current code cannot replay them. They go on by themselves after a rollback or a fix.'
+  return [
+    diverged > 0 && note('bad', html`${list} ${advice}`),
+    unchecked > 0 && note('busy', `Open runs that have yet to be replayed with the current code: ${count(unchecked)}.`),
+  ]
+}
+
+function oldCodeSection({ onOldVersion, byOldPatch }: RunCounts): Content {
+  const rows = Object.entries(byOldPatch).map(([patch, runs]) => [`From before the patch ${patch}`, count(runs)])
+  if (onOldVersion > 0) rows.unshift(['Another version of the function', count(onOldVersion)])
+  return rows.length > 0 && section('Open runs on old code', table(['Code', 'Runs'], rows))
 }
 
 function statusTiles(request: ConsoleRequest, counts: readonly RunCounts[], path: string, params: Params): Content {
@@ -189,6 +206,7 @@ function filterOf(request: ConsoleRequest) {
     throw invalidArgument('status', status, RUN_STATUSES.join(', '))
   return {
     status,
+    diverged: request.optional('diverged'),
     labels: request.optional('labels'),
     since: request.optional('since'),
     until: request.optional('until'),
@@ -196,5 +214,6 @@ function filterOf(request: ConsoleRequest) {
 }
 
 function selectionOf(request: ConsoleRequest) {
-  return { labels: request.labels(), since: request.time('since'), until: request.time('until') }
+  const diverged = request.optional('diverged') === undefined ? undefined : (true as const)
+  return { labels: request.labels(), diverged, since: request.time('since'), until: request.time('until') }
 }

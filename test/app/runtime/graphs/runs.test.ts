@@ -204,7 +204,20 @@ describe('a run', () => {
 describe('many runs', () => {
   // The tests share their runs, and each continues where the one before it ended.
   describe('of which 40 have completed and 300 later ones are stuck', () => {
-    const NO_RUNS = { running: 0, stuck: 0, completed: 0, failed: 0, cancelled: 0, terminated: 0, requiredTasks: {} }
+    const NO_RUNS = {
+      running: 0,
+      stuck: 0,
+      completed: 0,
+      failed: 0,
+      cancelled: 0,
+      terminated: 0,
+      requiredTasks: {},
+      diverged: 0,
+      unchecked: 0,
+      onOldVersion: 0,
+      onOldPatch: 0,
+      byOldPatch: {},
+    }
     let cluster: SimulatedCluster
     let app: App
     /** The time between the completed runs and the stuck ones. */

@@ -130,14 +130,15 @@ describe('an open run is stuck and shows the difference, until a rollback, after
 })
 
 describe('a rollback in production', () => {
-  it('needs no retry if it comes within minutes', () =>
+  it('needs no retry', () =>
     withHost(
       [orderOf(original), echo],
       async (scenario) => {
         const run = await deployInMidRun(scenario, [orderOf(async () => {})])
         await scenario.cluster.clock.sleep('2m')
-        expect((await run.graph()).nodes[0]).toMatchObject({ status: 'retrying', failure: { name: 'DivergenceError' } })
+        expect((await run.graph()).nodes[0]).toMatchObject({ status: 'stuck', failure: { name: 'DivergenceError' } })
         await scenario.hosts[0]!.restart({ modules: [orderOf(original), echo] })
+        await graphWhen(scenario.cluster, run, ({ status }) => status !== 'stuck')
         expect(await run.result({ timeout: '2m' })).toBe('done')
       },
       PRODUCTION,

@@ -316,6 +316,8 @@ export interface RunFilter {
   readonly status?: RunStatus | undefined
   /** Matches only runs that have all these labels. The cost follows the number of runs with the rarest of them. */
   readonly labels?: Labels | undefined
+  /** Matches only the open runs that the current code cannot replay. See {@link RunCodeCounts.diverged}. */
+  readonly diverged?: true | undefined
   /** Matches only runs whose `updatedAt` is at or after this time, in milliseconds since the Unix epoch. */
   readonly since?: number | Date | undefined
   /** Matches only runs whose `updatedAt` is before this time. */
@@ -329,8 +331,25 @@ export interface RunFilter {
   readonly limit?: number | undefined
 }
 
+/**
+ * How the open runs of a workflow function stand with its current code. Hosts replay all of them in the background after
+ * each deploy or rollback, and whenever one of your own hosts starts or stops. For a graph, all counts are 0.
+ */
+export interface RunCodeCounts {
+  /** The runs that the code cannot replay. They go on by themselves once it can. */
+  readonly diverged: number
+  /** The runs that have yet to be replayed. Until this is 0, `diverged` and the counts of patches may be too low. */
+  readonly unchecked: number
+  /** The runs that use another `version` of the function than new runs do. `requiredTasks` says which. */
+  readonly onOldVersion: number
+  /** The runs in whose current round some call of `ctx.patched` has returned false. */
+  readonly onOldPatch: number
+  /** Those runs by the name of the patch. A patch that is not listed no longer needs its old branch. */
+  readonly byOldPatch: Readonly<Record<string, number>>
+}
+
 /** The number of a workflow's runs in each status. */
-export interface RunCounts extends Readonly<Record<RunStatus, number>> {
+export interface RunCounts extends Readonly<Record<RunStatus, number>>, RunCodeCounts {
   /** For each task, as `name@version`, the number of running or stuck runs whose graph contains it. */
   readonly requiredTasks: Readonly<Record<string, number>>
 }
@@ -339,21 +358,37 @@ export interface RunCounts extends Readonly<Record<RunStatus, number>> {
  * The runs that match a filter, most recently updated first. They are read in pages, so a run whose status changes
  * during the iteration may be missed. The iteration throws if a range is unavailable.
  *
- * `retry` and `terminate` miss no run. They first select all matching runs, and then act on each of them once, even if
+ * The repairs miss no run. They first select all matching runs, and then act on each of them once, even if
  * its status has changed since. Runs that start later are not affected.
  */
 export interface RunList extends AsyncIterable<RunSummary> {
   /**
    * Counts the workflow's runs that have the filter's labels, ignoring the rest of the filter. Reads one row per shard,
-   * and with labels one per run. `requiredTasks` always covers the whole workflow.
+   * and with labels one per run. Labels restrict only the counts by status.
    */
   counts(): Promise<RunCounts>
   /**
-   * Retries the failed tasks of all matching runs. Returns the number of runs that had any.
+   * Calls {@link Run.retry} for all matching open runs. Returns the number of runs that had something to retry. If the
+   * filter's status is that of an ended run, such as `'failed'`, those runs start over.
    *
-   * @throws HoldfastError if some runs could not be retried, after retrying the others. The message has both numbers.
+   * @throws HoldfastError if some runs could not be retried, or have refused to retry `step`, after retrying the others.
+   * The message has both numbers, and the reason of one run.
    */
-  retry(): Promise<number>
+  retry(step?: string, options?: RetryRunOptions): Promise<number>
+  /**
+   * Calls {@link Run.restart} for all matching runs. Ended runs match only if the filter names their status. Returns
+   * their number, and throws like `retry`.
+   *
+   * @example
+   * ```ts
+   * await app.listRuns({ workflow: 'order', diverged: true }).restart('charge')
+   * ```
+   */
+  restart(step?: string, options?: RestartRunOptions): Promise<number>
+  /** Calls {@link Run.complete} for all matching open runs. Returns their number, and throws like `retry`. */
+  complete(step: string, result?: unknown): Promise<number>
+  /** Calls {@link Run.override} for all matching open runs. Returns their number, and throws like `retry`. */
+  override(step: string, data: unknown): Promise<number>
   /** Cancels all matching runs that are running or stuck. Returns their number, and throws like `terminate`. */
   cancel(): Promise<number>
   /**

@@ -20,6 +20,7 @@ import { isActionNode } from '../state/status.js'
 import { hasWork } from '../steps/function-steps.js'
 import type { FaultReport, FunctionReport } from './function-protocol.js'
 import { isCurrentJob, type JobReport, recordReport, reportToRecord } from './jobs.js'
+import { recordReplayByJob } from './replay-results.js'
 import { appendEntries, recordTurns } from './turns.js'
 
 /**
@@ -64,6 +65,7 @@ export function recordFunctionReport(ctx: RunContext, report: FunctionReport): s
   const { host, serial, sequence } = report
   const run = asFunctionRun(requireRun(ctx))
   ctx.emit('jobReported', { host, serial, sequence })
+  recordReplayByJob(ctx, run, report)
   const isSuperseded = false
   const completed = recordResults(ctx, report.results, isSuperseded)
   const refusal = withEffects(ctx, () => recordTurns(ctx, run, report, completed))

@@ -16,7 +16,7 @@ import type { FunctionRun } from '../state/run.js'
 import { availableBytesOf } from '../state/sizes.js'
 import { hasCompensation } from '../state/status.js'
 
-const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }
+export const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }
 
 /** `delivered` is the step whose outcome the turn has received. */
 export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: NodeState): string | undefined {

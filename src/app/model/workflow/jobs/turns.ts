@@ -125,7 +125,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
 }
 
 /** Whether the run already has this value of `ctx.publish`. After a replay, a function reports all its values again. */
-function isPublished(run: FunctionRun, { name, value }: PublishedValue): boolean {
+export function isPublished(run: FunctionRun, { name, value }: PublishedValue): boolean {
   return run.function.published.some((each) => each.name === name && isEqualValue(each.value, value))
 }
 

@@ -28,7 +28,8 @@ import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps
 import { advance } from './advance.js'
 import { giveUpCleanup } from './advance-function.js'
 import { restarted } from './restart-reducer.js'
-import { applyTurn, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
+import type { PublishedValue } from './turn-actions.js'
+import { applyTurn, publish, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
 
 /** The name of the function's own node. */
 export const FUNCTION_NAME = 'function'
@@ -38,6 +39,13 @@ export interface ContinuedEvent {
   readonly version: number
   /** The id of the task that runs this version. */
   readonly target: string
+}
+
+/** What a replay has found out. A field is missing if it has not changed. */
+export interface ReplayedEvent {
+  readonly hasDiverged?: boolean
+  readonly oldPatches?: readonly string[]
+  readonly published?: readonly PublishedValue[]
 }
 
 export const functionReducers = {
@@ -53,6 +61,12 @@ export const functionReducers = {
     if (hasFailed) return
     setStatus(functionNodeOf(run), 'pending', at)
     advance(run, at)
+  }),
+  replayed: reducer(({ function: state }, { hasDiverged, oldPatches, published = [] }: ReplayedEvent) => {
+    if (hasDiverged === true) state.hasDiverged = true
+    if (hasDiverged === false) delete state.hasDiverged
+    if (oldPatches !== undefined) state.oldPatches = oldPatches
+    for (const value of published) publish(state, value)
   }),
   /** The function has taken a turn. */
   resumed: reducer(applyTurn),
@@ -145,6 +159,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   // Only the updates that are still in the inbox can be answered by the new round.
   state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
   delete state.ending
+  delete state.oldPatches
   advance(run, at)
 }
 

@@ -83,6 +83,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   state.entries++
   // Every turn but the first delivers an outcome, so with nothing to deliver again, the first turn was withdrawn.
   if (redeliveries.length === 0) state.startsOver = true
+  if (state.startsOver) delete state.oldPatches
   if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending
   state.phase = { name: 'active' }

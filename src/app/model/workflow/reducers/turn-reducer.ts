@@ -148,7 +148,7 @@ function markAnswered(state: FunctionState, id: string): void {
   if (state.answeredUpdates.length > REMEMBERED_KEYS_MAX) state.answeredUpdates.shift()
 }
 
-function publish(state: FunctionState, { name, value, bytes }: PublishedValue): void {
+export function publish(state: FunctionState, { name, value, bytes }: PublishedValue): void {
   state.lastPublishedVersion++
   state.published = state.published.filter((each) => each.name !== name)
   state.published.push({ name, value, bytes, version: state.lastPublishedVersion, round: state.round })

@@ -125,6 +125,10 @@ export interface FunctionState {
   entries: number
   /** A restart has withdrawn the first turn, and the function has not been called again yet. */
   startsOver?: true
+  /** The last replay of the journal has failed. */
+  hasDiverged?: true
+  /** The names for which `ctx.patched` has returned false in this round, as of the last check of the open runs. */
+  oldPatches?: readonly string[]
   /** Step numbers are never reused. */
   nextNumber: number
   /** The steps whose outcomes the function has yet to receive, in the order in which they ended. */

@@ -98,10 +98,14 @@ export const actionEvents = {
     // this one was sent, so the step stays refused.
     if (node.kind === 'children' && node.dueAt === null) delete node.children.refusal
   },
-  /** With `inChildren`, the step keeps running, and its stuck children are retried. */
-  retried(node: ActionNode, { at, inChildren }: NodeEvent & { inChildren?: true }, run: RunState): void {
-    if (inChildren) retryChildren(run, asKind('children', node))
-    else resetAction(node, at)
+  /**
+   * With `inChildren`, the step keeps running, and its stuck children are retried. With `keepsFailures`, the earlier
+   * attempts still count, so the step gets only one more.
+   */
+  retried(node: ActionNode, e: NodeEvent & { inChildren?: true; keepsFailures?: true }, run: RunState): void {
+    if (e.inChildren) retryChildren(run, asKind('children', node))
+    else if (e.keepsFailures) setStatus(node, 'pending', e.at)
+    else resetAction(node, e.at)
   },
 }
 

@@ -46,6 +46,8 @@ export function functionSteps(run: RunState): NodeState[] {
  * ends still causes a new one.
  */
 export function hasWork(run: FunctionRun): boolean {
+  // After a retry, only a job can show whether the function still diverges, even if it has no outcome to deliver.
+  if (run.function.hasDiverged) return true
   return needsFirstTurn(run.function) || run.function.ready.length > 0 || indexOf(run).size('runningInline') > 0
 }
 

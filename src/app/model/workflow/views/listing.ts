@@ -3,7 +3,7 @@
  * finds the runs that have work to do.
  *
  * - `busyKey` is the run's fairness key if its host has something to do for it, and otherwise null.
- * - `tags` are the tasks that an open run needs. The shard counts the runs with each tag, for `requiredTasks`.
+ * - `tags` are the tasks that an open run needs, and its `TAGS`. The shard counts the runs with each tag.
  * - `root` is the topmost ancestor of a child run, as `workflow/id`.
  */
 
@@ -15,6 +15,12 @@ import { isFinished, nodesOf, type RunEntityState, type RunState } from '../stat
 
 /** The index status of an id that received a call but was never started. Retention deletes it like a finished run. */
 export const ABSENT = 'absent'
+
+/** The tags that are not tasks. No task or status begins with "#". */
+export const TAGS = { diverged: '#diverged', onOldPatch: '#onOldPatch', patchPrefix: '#patch:' } as const
+
+/** Lists a diverged run in the index of labels. It has no "=", and so differs from every label of a user. */
+export const DIVERGED_LABEL = 'diverged'
 
 /** Describes how a run appears in its shard's indexes and counters. */
 export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
@@ -32,7 +38,12 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (isFinished(status)) return { status, updatedAt, labels, root, busyKey, tags: () => [] }
   if (run.function === undefined) return { status, updatedAt, labels, root, busyKey, tags: () => allTasksOf(run) }
   const tags = index.openTasks()
-  return { status, updatedAt, labels, root, busyKey, tags: () => tags, tagsKey: tags.join() }
+  const { oldPatches = [] } = run.function
+  if (oldPatches.length > 0) tags.push(TAGS.onOldPatch, ...oldPatches.map((name) => TAGS.patchPrefix + name))
+  const hasDiverged = run.function.hasDiverged === true && run.stop === undefined
+  if (hasDiverged) tags.push(TAGS.diverged)
+  const allLabels = hasDiverged ? [...(labels ?? []), DIVERGED_LABEL] : labels
+  return { status, updatedAt, labels: allLabels, root, busyKey, tags: () => tags, tagsKey: tags.join() }
 }
 
 function allTasksOf(run: RunState): Set<string> {

@@ -54,6 +54,7 @@ import { indexOf } from '../../../model/workflow/state/node-index.js'
 import {
   asFunctionRun,
   type FunctionRun,
+  functionNodeOf,
   isFunctionNode,
   isFunctionRun,
   isStopping,
@@ -90,6 +91,7 @@ import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
 import { isDeliveredWhilePaused } from './paused-delivery.js'
 import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
+import { ReplayChecker } from './replay-checker.js'
 import { startRetention } from './retention.js'
 import { logIfNewlyStuck } from './stuck-log.js'
 import { TransactionResolver } from './transaction-resolver.js'
@@ -129,6 +131,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   readonly #values: ShardValues
   readonly #transactions: TransactionResolver
   readonly #deadlocks: DeadlockDetector
+  readonly #replays: ReplayChecker
   /** The outstanding tasks, by run id and by the number of their workflow step. */
   readonly #tasksByRun = new Map<string, Map<number, QueuedTask>>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -145,6 +148,11 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#values = new ShardValues(shard, dispatcher.values)
     this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
     this.#deadlocks = new DeadlockDetector(shard)
+    this.#replays = new ReplayChecker(shard, {
+      findWorkers: () => dispatcher.findWorkers(),
+      jobOf: (id, run) =>
+        this.#jobOf(run, newQueuedTask({ source: this, id, reassignReason: null }, run, functionNodeOf(run))),
+    })
   }
 
   start(): void {
@@ -155,6 +163,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
       isInUse: (id) => this.#journals.isPending(id),
       onErased: () => this.#dispatcher.valueSweeper.onRunsErased(),
     })
+    this.#replays.maybeStart()
     if (!hasRuns) return
     this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
     this.#loadBusyRuns().catch(this.#shard.end)
@@ -164,6 +173,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   stop(): void {
     this.#stopRetention()
     this.#deadlocks.stop()
+    this.#replays.stop()
     this.#dispatcher.sources.delete(this)
     for (const queuedTasks of this.#tasksByRun.values())
       for (const queued of queuedTasks.values()) this.#dispatcher.close(queued)
@@ -332,6 +342,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
 
   /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
   sweep(nowMs: number): void {
+    this.#replays.maybeStart()
     const hasReaders = this.#outputs.sweep(nowMs)
     if (this.#waiters.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }

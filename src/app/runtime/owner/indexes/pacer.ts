@@ -5,7 +5,7 @@ const ENTITIES_PER_SECOND = { busy: 500, idle: 5_000 }
 const BUSY_MS = 1_000
 
 /**
- * Limits the rate at which a host loads entities in order to add them to a new index. The limit is lower while the host
+ * Limits the rate at which a host loads entities in order to add them to a new index, or to replay their runs. The limit is lower while the host
  * serves requests. A shard only reserves a time slot here, so a shard whose range is slow holds up no other.
  */
 export class BuildPacer {

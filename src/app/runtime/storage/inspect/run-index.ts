@@ -17,8 +17,9 @@ import {
   type ShardRecord,
 } from '../../../model/entity/rows.js'
 import { formatLabels } from '../../../model/workflow/api/labels.js'
-import type { RunSummary } from '../../../model/workflow/api/run-types.js'
-import type { Labels, RunStatus } from '../../../model/workflow/api/types.js'
+import type { RunFilter, RunSummary } from '../../../model/workflow/api/run-types.js'
+import type { RunStatus } from '../../../model/workflow/api/types.js'
+import { DIVERGED_LABEL } from '../../../model/workflow/views/listing.js'
 
 /** Pages start small, because most searches need few runs from each shard, and then grow. */
 const PAGE_ROWS = { first: 16, last: 512 }
@@ -47,9 +48,9 @@ export class RunIndexReader {
   readonly #db: Holdfast
   readonly #labels: readonly string[]
 
-  constructor(db: Holdfast, labels: Labels | undefined) {
+  constructor(db: Holdfast, { labels, diverged }: Pick<RunFilter, 'labels' | 'diverged'>) {
     this.#db = db
-    this.#labels = formatLabels(labels)
+    this.#labels = [...formatLabels(labels), ...(diverged ? [DIVERGED_LABEL] : [])]
   }
 
   /** Returns the matches among the entries that are buffered in a shard's record. A run can appear once per label. */

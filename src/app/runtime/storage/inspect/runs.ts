@@ -11,6 +11,7 @@
  * runs of each status, and buffers the newest index entries until they are written as rows.
  */
 
+import { clusterIdOf } from '../../../../client/cluster-id.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { decodeCommit } from '../../../model/entity/commit.js'
@@ -29,9 +30,11 @@ import { isFinished, type RunEntityState, type RunState } from '../../../model/w
 import { describeCause } from '../../../model/workflow/steps/stuck.js'
 import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/views/run-views.js'
 import { readTail, rethrowExpiredScan, rowsOldestFirst } from '../../base/log.js'
+import { hostsOfCluster, readRegistry } from '../../routing/registry.js'
 import { isMissingRow } from '../journal-reader.js'
 import { journalOfRun, withDeliveredSteps } from './functions.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+import { codeCountsOf, fleetOf } from './run-code.js'
 import { compareRuns, RunIndexReader, type RunPosition } from './run-index.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
@@ -171,10 +174,15 @@ export async function readStuckReason(
   }
 }
 
-/** Counts a workflow's runs by status. `labels` restricts these counts, but not `requiredTasks`. */
+/** Counts a workflow's runs by status. `labels` restricts these counts, but not the others. */
 export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels: Labels = {}): Promise<RunCounts> {
   const sums = new Map<string, number>()
-  for (const record of await readShardRecords(db, workflow)) {
+  const [records, { hosts }, cluster] = await Promise.all([
+    readShardRecords(db, workflow),
+    readRegistry(db, workflow.app),
+    clusterIdOf(db),
+  ])
+  for (const record of records) {
     for (const [name, count] of Object.entries(record?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
   }
   const byStatus = Object.fromEntries(RUN_STATUSES.map((status) => [status, sums.get(status) ?? 0])) as Record<
@@ -186,8 +194,10 @@ export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels
     for (const status of RUN_STATUSES) byStatus[status] = 0
     for await (const { status } of searchRuns(db, workflow, RUN_STATUSES, { labels })) byStatus[status]++
   }
-  // The other counters are named after a task, as `name@version`, and count the runs that still need it.
-  return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
+  // A counter that is named after a task, as `name@version`, counts the runs that still need it.
+  const requiredTasks = Object.fromEntries([...sums].filter(([name]) => /^[^#].*@/.test(name)).sort())
+  const fleet = fleetOf(workflow.type, hostsOfCluster(hosts, cluster))
+  return { ...byStatus, ...codeCountsOf(workflow.type, records, fleet), requiredTasks }
 }
 
 /**
@@ -203,6 +213,7 @@ export async function* searchRuns(
   statuses: readonly RunStatus[],
   {
     labels,
+    diverged,
     since = 0,
     until = Number.MAX_SAFE_INTEGER,
     after,
@@ -215,7 +226,7 @@ export async function* searchRuns(
   if (after !== undefined && compareRuns(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
   const records = await readShardRecords(db, workflow)
-  const index = new RunIndexReader(db, labels)
+  const index = new RunIndexReader(db, { labels, diverged })
   const buffered = records
     .flatMap((record) => index.buffered(record))
     .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
@@ -253,7 +264,7 @@ export async function* searchRuns(
 export async function selectOpenRuns(
   db: Holdfast,
   workflow: StoredEntityType,
-  { status, labels, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
+  { status, labels, diverged, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
 ): Promise<string[]> {
   const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
   const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
@@ -264,7 +275,7 @@ export async function selectOpenRuns(
     if (isInPeriod && statuses.includes(run.status)) selected.set(run.id, run)
   }
   const records = await readShardRecords(db, workflow)
-  const index = new RunIndexReader(db, labels)
+  const index = new RunIndexReader(db, { labels, diverged })
   const span = { start: [statuses[0]!, sinceMs], end: [statuses.at(-1)!, untilMs] }
   const shards = shardsOf(workflow).values()
   // The concurrent calls share one iterator, so each shard is scanned once.

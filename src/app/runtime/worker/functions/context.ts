@@ -100,6 +100,7 @@ export interface ContextTarget extends StepTarget {
   readonly conditions: Conditions
   readonly handlers: Handlers
   readonly publications: Publications
+  readonly oldPatches: Set<string>
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
   /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
   indexInTurn(name: string): number
@@ -178,7 +179,9 @@ export function createContext(target: ContextTarget): WorkflowContext {
     patched: (name: string) =>
       target.guard(`patched(${quoted(name)})`, () => {
         expectStepName(name)
-        return target.patched(name)
+        const isPatched = target.patched(name)
+        if (!isPatched) target.oldPatches.add(name)
+        return isPatched
       }) ?? false,
     continueAsNew: (input: unknown, ...extra: unknown[]) =>
       target.guard('continueAsNew', () => {

@@ -134,6 +134,8 @@ export class Execution implements ContextTarget {
   readonly scopes: Scopes = new Scopes((steps) => this.guard('race', () => this.#cancel(steps)))
   readonly conditions: Conditions = new Conditions(this)
   readonly causes = new StepCauses()
+  /** The names for which `ctx.patched` has returned false. */
+  readonly oldPatches = new Set<string>()
   readonly handlers: Handlers
   readonly publications: Publications
   readonly #call: FunctionCall

@@ -198,23 +198,7 @@ export class FunctionJob implements WorkerJob {
   }
 
   #newExecution(): JournaledExecution {
-    const { ports, app } = this.#host
-    const { type, id, shard, jobId } = this.job
-    const { input, round, failsOnUncaught } = this.#start
-    const call = {
-      handler: this.#task.handler,
-      workflow: type,
-      runId: id,
-      input,
-      failsOnUncaught,
-      logger: ports.logger,
-      schemas: this.#task.runSchemas,
-      isContinued: round > 0,
-      checksDeterminism: ports.checksReplay,
-      valueScope: valueScopeOf(this.job),
-    }
-    const journal = { run: { shard: { app, type, number: shard }, id }, startedAt: jobId.startedAt, round }
-    return new JournaledExecution(ports, call, journal, logFieldsOf(this.job))
+    return newExecutionFor(this.#host, this.#task, this.job, this.#start)
   }
 
   /** Stores the large values of a turn outside the run, before the turn is reported. */
@@ -388,6 +372,32 @@ export class FunctionJob implements WorkerJob {
       return undefined
     }
   }
+}
+
+/** Returns an execution of the job's function that has not taken any turn yet. */
+export function newExecutionFor(
+  host: FunctionHost,
+  task: TaskDefinition,
+  job: Job,
+  start: FunctionStart,
+): JournaledExecution {
+  const { ports, app } = host
+  const { type, id, shard, jobId } = job
+  const { input, round, failsOnUncaught } = start
+  const call = {
+    handler: task.handler,
+    workflow: type,
+    runId: id,
+    input,
+    failsOnUncaught,
+    logger: ports.logger,
+    schemas: task.runSchemas,
+    isContinued: round > 0,
+    checksDeterminism: ports.checksReplay,
+    valueScope: valueScopeOf(job),
+  }
+  const journal = { run: { shard: { app, type, number: shard }, id }, startedAt: jobId.startedAt, round }
+  return new JournaledExecution(ports, call, journal, logFieldsOf(job))
 }
 
 /** Adds a hint for `RejectedError`, which fails an entity's command but leaves a run stuck. */

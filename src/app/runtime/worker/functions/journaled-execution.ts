@@ -17,7 +17,7 @@ import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/ty
 import type { ReadyOutcome, TurnReport } from '../../../model/workflow/jobs/function-protocol.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/jobs/function-work.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
-import type { TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
+import type { PublishedValue, TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
 import { isWithdrawal, type JournalEntry, type JournalId, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
@@ -209,6 +209,12 @@ export class JournaledExecution {
     const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
     execution.fault ??= fault ?? null
     return execution.fault === null
+  }
+
+  /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */
+  async readPublished(): Promise<PublishedValue[]> {
+    const values = await this.#runUserCode(async () => this.#execution.publications.takeChanges())
+    return this.#execution.fault === null ? (values ?? []) : []
   }
 
   async #loadOutcome(outcome: JournalOutcome): Promise<JournalOutcome> {

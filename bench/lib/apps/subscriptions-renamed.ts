@@ -1,0 +1,3 @@
+import { subscriptionWith } from './subscriptions.js'
+
+export const definitions = [subscriptionWith('rebate')]

@@ -1,0 +1,108 @@
+/**
+ * Records what a replay with the current code has found out about a run (decision 0188).
+ *
+ * After a change of code, the owner of a shard has each open run replayed without waking it. Most runs are unaffected,
+ * and need no commit. A run that the code cannot replay has *diverged*. Its function is marked as stuck, like one that
+ * has woken up and failed, until a later replay succeeds. An *old patch* is a name for which `ctx.patched` has returned
+ * false, so that the run depends on the code from before that patch.
+ */
+import { isEqualValue } from '../../entity/equality.js'
+import type { TaskFailure } from '../api/types.js'
+import { withEffects } from '../effects/effects.js'
+import { type RunContext, requireRun } from '../reducers/context.js'
+import type { ReplayedEvent } from '../reducers/function-reducers.js'
+import type { PublishedValue } from '../reducers/turn-actions.js'
+import { FUNCTION_NODE } from '../state/node.js'
+import { type FunctionRun, functionNodeOf, isFinished, isFunctionRun, type RunState } from '../state/run.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
+import type { FunctionReport } from './function-protocol.js'
+import { limitExceededBy } from './turn-limits.js'
+import { isPublished } from './turns.js'
+
+/** A worker's reply to a request for a replay. */
+export type ReplayResult =
+  | { readonly type: 'replayed'; readonly oldPatches: readonly string[]; readonly published: readonly PublishedValue[] }
+  | { readonly type: 'diverged'; readonly error: string; readonly failure?: TaskFailure }
+
+type Change = (ctx: RunContext) => void
+
+/**
+ * Whether a run is worth replaying. One whose outcome is decided is left out: marking its function as stuck would make
+ * it give up its cleanup.
+ */
+export function isReplayable(run: RunState | undefined): run is FunctionRun {
+  if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return false
+  return run.function.phase.name === 'active' && !needsFirstTurn(run.function)
+}
+
+/** Whether `recordReplay` would change a run that is still in the state that was replayed. */
+export function isNews(run: FunctionRun, result: ReplayResult): boolean {
+  return changesFor(run, result, { isCurrent: isSuspended(run) }).length > 0
+}
+
+/** Records the result of replaying the state `replayed`, as far as it still holds for the run. */
+export function recordReplay(ctx: RunContext, replayed: FunctionRun, result: ReplayResult): void {
+  const run = requireRun(ctx)
+  if (!isReplayable(run) || !isSameRound(run, replayed)) return
+  // A function that has had a job since, or has one now, finds out by itself whether it has diverged.
+  const isCurrent = isSuspended(run) && functionNodeOf(run).jobNumber === functionNodeOf(replayed).jobNumber
+  const isSameJournal = run.function.entries === replayed.function.entries
+  withEffects(ctx, () => {
+    for (const change of changesFor(run, result, { isCurrent: isCurrent && isSameJournal })) change(ctx)
+  })
+}
+
+/** A job replays the journal too. Records whether it has diverged, if its report shows that. */
+export function recordReplayByJob(ctx: RunContext, run: FunctionRun, { state, turns, fault }: FunctionReport): void {
+  if (fault === undefined && state !== 'idle' && turns.length === 0) return
+  const hasDiverged = fault?.failure?.name === 'DivergenceError'
+  if (hasDiverged !== (run.function.hasDiverged === true)) ctx.emit('replayed', { hasDiverged })
+}
+
+function isSuspended(run: FunctionRun): boolean {
+  return functionNodeOf(run).status !== 'running'
+}
+
+function isSameRound(a: FunctionRun, b: FunctionRun): boolean {
+  const isSameRun = a.startedAt === b.startedAt && a.function.round === b.function.round
+  return isSameRun && functionNodeOf(a).execution === functionNodeOf(b).execution
+}
+
+function changesFor(run: FunctionRun, result: ReplayResult, { isCurrent }: { isCurrent: boolean }): Change[] {
+  if (result.type === 'diverged') return isCurrent ? marking(run, result) : []
+  const { oldPatches } = result
+  // Later turns do not change which patches the earlier ones have missed, so this holds even if the run has moved on.
+  const patchChanges = isEqualValue(oldPatches, run.function.oldPatches ?? []) ? [] : [replayed({ oldPatches })]
+  return isCurrent ? [...patchChanges, ...republishing(run, result.published), ...healing(run)] : patchChanges
+}
+
+function marking(run: FunctionRun, { error, failure }: Extract<ReplayResult, { type: 'diverged' }>): Change[] {
+  const { status, error: storedError } = functionNodeOf(run)
+  // The stored error may have been shortened.
+  const isMarked = run.function.hasDiverged && status === 'stuck' && error.startsWith(storedError ?? '')
+  if (isMarked) return []
+  const lastAttempt = { node: FUNCTION_NODE, error, ...(failure && { failure }), isDefinite: true, dueAt: null }
+  return [(ctx) => ctx.emit('failed', { at: ctx.nowMs, ...lastAttempt }), replayed({ hasDiverged: true })]
+}
+
+/** Values that exceed the run's limits are left to its next turn, which fails with the reason. */
+function republishing(run: FunctionRun, values: readonly PublishedValue[]): Change[] {
+  const published = values.filter((each) => !isPublished(run, each))
+  if (published.length === 0 || limitExceededBy(run, { at: 0, published }) !== undefined) return []
+  return [replayed({ published })]
+}
+
+function healing(run: FunctionRun): Change[] {
+  const { status, failure } = functionNodeOf(run)
+  const retrying = (options: { keepsFailures?: true }): Change => {
+    return (ctx) => ctx.emit('retried', { at: ctx.nowMs, node: FUNCTION_NODE, ...options })
+  }
+  if (run.function.hasDiverged) return [replayed({ hasDiverged: false }), retrying({})]
+  // The function has thrown in a new turn, so only another attempt can show whether this code is better. A function that
+  // has killed its hosts has no `failure`. It is left alone, because the restart of each host would retry it again.
+  return status === 'stuck' && failure !== undefined ? [retrying({ keepsFailures: true })] : []
+}
+
+function replayed(event: ReplayedEvent): Change {
+  return (ctx) => ctx.emit('replayed', event)
+}

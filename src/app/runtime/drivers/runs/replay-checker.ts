@@ -1,0 +1,238 @@
+/**
+ * Replays the open runs of one owned shard in the background, whenever their code may have changed (decision 0188).
+ *
+ * The *fleet* is the set of hosts that have the workflow's function. A *pass* replays each open run once, and starts over
+ * when the fleet changes. It takes the runs in the order of the hashes of their ids, which form a ring, and keeps its
+ * position in the shard's record. So the next owner resumes it, and no run is starved by frequent changes.
+ */
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
+import { type BlockedJob, hash, keys, type ReplayCheckProgress, type RowKey } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import { isNews, isReplayable, type ReplayResult, recordReplay } from '../../../model/workflow/jobs/replay-results.js'
+import type { RunContext } from '../../../model/workflow/reducers/context.js'
+import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
+import type { FunctionRun, RunState } from '../../../model/workflow/state/run.js'
+import { TAGS } from '../../../model/workflow/views/listing.js'
+import type { HostReply, Job } from '../../base/messages.js'
+import type { Shard } from '../../owner/shard.js'
+import { type Fleet, fleetOf, openRunsIn } from '../../storage/inspect/run-code.js'
+import { decodeIndexEntry } from '../../storage/inspect/run-index.js'
+import { OPEN_STATUSES, readRun } from '../../storage/inspect/runs.js'
+import { readBlockedJobs, storedJobName } from './blocked-jobs.js'
+import type { WorkerLink } from './queued-task.js'
+
+const RING_SIZE = 2 ** 32
+const RUNS_PER_SAVE = 50
+const WORKER_RETRY_MS = 1_000
+/**
+ * What a replay counts for in the host's limit on background loads of entities. With short journals, that allows 100
+ * runs per second while the host serves requests, and 1,000 otherwise.
+ */
+const LOADS = { perRun: 5, perTurn: 0.05 }
+/** Each name has a counter in the shard's record, which every batch rewrites. Further ones share a counter. */
+const PATCH_NAMES_MAX = 32
+const OTHER_PATCHES = '(others)'
+
+interface ReplayCheckerDeps {
+  findWorkers(): WorkerLink[]
+  /** Returns the job that a worker would get if the run's function were woken. */
+  jobOf(id: string, run: FunctionRun): Job
+}
+
+/** A run that a pass has yet to replay. `offset` is its distance from the start of the pass, or -1 if it goes first. */
+interface Candidate {
+  readonly id: string
+  readonly offset: number
+}
+
+/** Its promises never settle once the shard is no longer owned. */
+export class ReplayChecker {
+  readonly #shard: Shard
+  readonly #deps: ReplayCheckerDeps
+  #isWorking = false
+  #blockedJobs: readonly BlockedJob[] = []
+  #cancelTimer = () => {}
+
+  constructor(shard: Shard, deps: ReplayCheckerDeps) {
+    this.#shard = shard
+    this.#deps = deps
+  }
+
+  /** Starts or resumes a pass, if one is due. */
+  maybeStart(): void {
+    const shard = this.#shard
+    if (this.#isWorking || shard.isPaused || shard.phase !== 'owned') return
+    const { summary } = shard.fence
+    const fleet = this.#currentFleet()
+    if (fleet === null) return
+    const isCurrent = summary.replayCheck?.fingerprint === fleet.fingerprint
+    if (isCurrent && summary.replayCheck?.unchecked === 0) return
+    const progress = (isCurrent && summary.replayCheck) || newPass(fleet, summary.replayCheck)
+    // Without open runs, the progress matters to nobody yet, and can wait for the next batch.
+    if (openRunsIn(summary.stored) === 0) {
+      summary.replayCheck = { ...progress, unchecked: 0 }
+      return
+    }
+    this.#isWorking = true
+    this.#runPass(fleet, progress)
+      .catch(shard.end)
+      .finally(() => {
+        this.#isWorking = false
+      })
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+  }
+
+  async #runPass(fleet: Fleet, progress: ReplayCheckProgress): Promise<void> {
+    const candidates = await this.#listCandidates(progress)
+    await this.#readBlockedJobs()
+    for (const [index, { id, offset }] of candidates.entries()) {
+      if (index % RUNS_PER_SAVE === 0)
+        await this.#save({
+          ...progress,
+          offset: Math.max(offset, progress.offset),
+          unchecked: candidates.length - index,
+        })
+      await this.#check(id, fleet)
+      if (this.#hasChanged(fleet)) return
+    }
+    await this.#save({ ...progress, offset: 0, unchecked: 0 })
+  }
+
+  /**
+   * Lists the open runs with one scan, which cannot miss a run that changes its status meanwhile. Stuck runs go first,
+   * because they may be waiting for this code.
+   */
+  async #listCandidates({ start, offset: resumeAt }: ReplayCheckProgress): Promise<Candidate[]> {
+    const shard = this.#shard
+    const candidates: Candidate[] = []
+    const add = (entry: RowKey) => {
+      const { id, status } = decodeIndexEntry(entry)
+      const offset = (hash(id) - start + RING_SIZE) % RING_SIZE
+      if (status === 'stuck') candidates.push({ id, offset: -1 })
+      else if (status === 'running' && offset >= resumeAt) candidates.push({ id, offset })
+    }
+    // An entry moves from the shard's record to a row. So take the record's entries first, and let the rows commit.
+    await shard.commits.flushed()
+    const buffered = shard.fence.summary.stored.bufferedEntries?.filter(([index]) => index === 'status') ?? []
+    await shard.commits.flushed()
+    const span = {
+      start: keys.index(shard.key, 'status', OPEN_STATUSES[0]!),
+      end: keys.index(shard.key, 'status', OPEN_STATUSES.at(-1)!, Number.MAX_SAFE_INTEGER),
+    }
+    await shard.fetch(async () => {
+      candidates.length = 0
+      for await (const { key } of shard.host.ports.db.scan({ ...span, keysOnly: true })) add(key as RowKey)
+    })
+    for (const entry of buffered) add(entry)
+    return candidates.sort((a, b) => a.offset - b.offset)
+  }
+
+  /** Reads the run from the store, and loads it only if it has to change. So a pass displaces no run that is in use. */
+  async #check(id: string, fleet: Fleet): Promise<void> {
+    const shard = this.#shard
+    const run = await this.#read(id)
+    const turns = run?.function?.entries ?? 0
+    await this.#sleep(shard.host.buildPacer.reserve(LOADS.perRun + LOADS.perTurn * turns))
+    if (!isReplayable(run)) return
+    const result = await this.#replay(this.#deps.jobOf(id, run), fleet)
+    if (result === null || !isNews(run, result)) return
+    const activation = await shard.load(id)
+    if (this.#hasChanged(fleet)) return
+    activation.step((ctx: RunContext) => recordReplay(ctx, run, result))
+  }
+
+  /** Returns undefined if the run is gone or cannot be read, which must not keep the other runs from being checked. */
+  #read(id: string): Promise<RunState | undefined> {
+    const { key, host } = this.#shard
+    const read = () => readRun(host.ports.db, { shard: key, id }).catch(skipOtherFormat)
+    return new Promise((done) => {
+      const failed = (error: unknown) => {
+        const isGone = error instanceof RejectedError || (error instanceof HoldfastError && error.code === 'CANCELLED')
+        if (!isGone) host.ports.logger.log('warn', `${key.type}/${id} could not be replayed: ${messageOf(error)}`)
+        done(undefined)
+      }
+      this.#shard.readLast(read, { done, failed })
+    })
+  }
+
+  /** Returns null if no live host has the run's version of the function, or if the fleet has changed. */
+  async #replay(functionJob: Job, fleet: Fleet): Promise<ReplayResult | null> {
+    // A replay that has blocked its host is not repeated until the next deploy, or until the run has been retried.
+    const job = { ...functionJob, name: `replay ${fleet.generation} of ${functionJob.name}` }
+    while (!this.#hasChanged(fleet)) {
+      const blocked = this.#blockedJobs.find(({ name }) => name === storedJobName(job.name))
+      if (blocked !== undefined) return { type: 'diverged', error: blocked.error }
+      const host = this.#newestHostWith(job.task)
+      if (host === undefined) return null
+      const worker = this.#deps.findWorkers().find(({ name }) => name === host)
+      const reply = worker && (await new Promise<HostReply>((resolve) => worker.send({ op: 'replay', job }, resolve)))
+      if (reply?.type === 'outcomes') return this.#withCountablePatches(decode(reply.outcomes[0]!))
+      await this.#sleep(WORKER_RETRY_MS)
+      await this.#readBlockedJobs()
+    }
+    return null
+  }
+
+  async #readBlockedJobs(): Promise<void> {
+    const { host, key } = this.#shard
+    this.#blockedJobs = await this.#shard.fetch(() => readBlockedJobs(host.ports.db, key.app))
+  }
+
+  /**
+   * While hosts are being replaced, only the newest has the code that will stay. Older code would find the runs that
+   * have passed a new patch diverged. This host is preferred if it is known to run the same code.
+   */
+  #newestHostWith(task: string): string | undefined {
+    const hosts = this.#currentFleet()?.hosts.filter(({ taskIds }) => taskIds.includes(task)) ?? []
+    const generation = hosts[0]?.planned?.generation
+    const local = hosts.find(({ name }) => name === this.#shard.host.router.directory.self)
+    return (generation !== undefined && local?.planned?.generation === generation ? local : hosts[0])?.name
+  }
+
+  #withCountablePatches(result: ReplayResult): ReplayResult {
+    if (result.type === 'diverged' || result.oldPatches.length === 0) return result
+    const { counts = {} } = this.#shard.fence.summary.stored
+    const counters = new Set(Object.keys(counts).filter((name) => name.startsWith(TAGS.patchPrefix)))
+    const oldPatches = new Set<string>()
+    for (const patch of result.oldPatches) {
+      if (counters.size < PATCH_NAMES_MAX) counters.add(TAGS.patchPrefix + patch)
+      oldPatches.add(counters.has(TAGS.patchPrefix + patch) ? patch : OTHER_PATCHES)
+    }
+    return { ...result, oldPatches: [...oldPatches].sort() }
+  }
+
+  /** The record goes with the next batch, which may be ahead of queued commits. So those are awaited first. */
+  async #save(progress: ReplayCheckProgress): Promise<void> {
+    const { commits, fence } = this.#shard
+    await commits.flushed()
+    fence.summary.replayCheck = progress
+    commits.add([])
+  }
+
+  #currentFleet(): Fleet | null {
+    return fleetOf(this.#shard.key.type, this.#shard.host.router.directory.hosts)
+  }
+
+  #hasChanged({ fingerprint }: Fleet): boolean {
+    return this.#currentFleet()?.fingerprint !== fingerprint
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.#shard.phase === 'owned') this.#cancelTimer = this.#shard.host.ports.clock.setTimer(ms, resolve)
+    })
+  }
+}
+
+/** A new pass starts where the last one has stopped. */
+function newPass(
+  { fingerprint, generation, version }: Fleet,
+  last: ReplayCheckProgress | undefined,
+): ReplayCheckProgress {
+  const start = last === undefined ? 0 : (last.start + last.offset) % RING_SIZE
+  return { fingerprint, generation, version, start, offset: 0, unchecked: 0 }
+}

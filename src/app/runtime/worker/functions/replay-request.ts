@@ -1,0 +1,41 @@
+/**
+ * Replays a run at its owner's request, to find out how it stands with this worker's code (decision 0188). Unlike a job,
+ * a replay takes no new turn, runs no step and reports nothing, so it can be repeated freely.
+ */
+import { messageOf } from '../../../model/entity/outcome.js'
+import { decode } from '../../../model/entity/values.js'
+import type { TaskDefinition } from '../../../model/workflow/api/task.js'
+import { describeFailure } from '../../../model/workflow/errors/failure.js'
+import type { FunctionStart } from '../../../model/workflow/jobs/function-protocol.js'
+import type { ReplayResult } from '../../../model/workflow/jobs/replay-results.js'
+import { PUBLISHED_MAX } from '../../../model/workflow/jobs/turn-limits.js'
+import type { Job } from '../../base/messages.js'
+import { valueScopeOf } from '../../storage/values/run-values.js'
+import { type FunctionHost, newExecutionFor } from './function-job.js'
+
+/** The result is meaningless if the worker has begun to drain meanwhile, because that ends its reads. */
+export async function replayForOwner(host: FunctionHost, task: TaskDefinition, job: Job): Promise<ReplayResult> {
+  const start = decode<FunctionStart>(job.args)
+  const journaled = newExecutionFor(host, task, job, start)
+  const isWanted = () => !host.isDraining
+  journaled.attach({
+    watchdogJob: { name: job.name, host: host.name, maxAttempts: 1 },
+    isWanted,
+    onFault: () => {},
+    load: (reference) => host.values.loadDecoded(reference, valueScopeOf(job), isWanted),
+    store: async () => {},
+  })
+  try {
+    await journaled.catchUp(start.entries)
+  } catch (error) {
+    journaled.execution.fault ??= { type: 'threw', error }
+  }
+  const { fault, oldPatches } = journaled.execution
+  if (fault !== null) {
+    const error = fault.type === 'threw' ? messageOf(fault.error) : (fault.error as Error).message
+    return { type: 'diverged', error: error.toWellFormed(), failure: describeFailure(fault.error) }
+  }
+  const published = await journaled.readPublished()
+  const bytes = published.reduce((sum, value) => sum + value.bytes, 0)
+  return { type: 'replayed', oldPatches: [...oldPatches], published: bytes <= PUBLISHED_MAX.bytes ? published : [] }
+}
