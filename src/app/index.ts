@@ -16,7 +16,7 @@ export {
 } from './http/expose.js'
 export type { ExposeEntityOptions, ExposeWorkflowOptions } from './http/expose-options.js'
 export type { AttachOptions, HttpHandler } from './http/handler.js'
-export { type ExposeListOptions, exposeList, type ListContext } from './http/lists/expose-list.js'
+export { type ExposeListOptions, exposeList, type ListBounds, type ListContext } from './http/lists/expose-list.js'
 export { fromNodeHandler } from './http/node-handler.js'
 export type {
   Authentication,

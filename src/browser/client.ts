@@ -1,6 +1,7 @@
 import { parseDuration } from '../common/base/parse-duration.js'
 import { clientError, expectOnlyOptions } from './errors.js'
 import { Inputs } from './inputs.js'
+import { Lists } from './lists.js'
 import { readOutput } from './output.js'
 import type { ClientPorts } from './ports.js'
 import type { RequestFields } from './protocol.js'
@@ -45,6 +46,8 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
   const { connection } = requests
   const inputs = new Inputs(requests, ports)
   const context = { requests, views: new Views(requests, inputs), inputs, timeoutMs }
+  const query = (fields: RequestFields) => ask(context, fields, { timeoutMs })
+  const lists = new Lists({ ...context, clock: ports.clock, query })
   const client = {
     get status() {
       return connection.status
@@ -63,9 +66,15 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
     },
     lists(type: string, ...extra: unknown[]) {
       expectOnlyOptions('lists(type)', extra)
+      const target = { op: 'watchList', type }
       return {
-        ...watchMethods(context, { op: 'watchList', type }),
-        query: (name: string, ...body: unknown[]) => ask(context, { op: 'queryList', type, name, body }, { timeoutMs }),
+        ...watchMethods(context, target),
+        query: (name: string, ...body: unknown[]) => query({ op: 'queryList', type, name, body }),
+        async loadMore(list: string | unknown[], ...extra: unknown[]) {
+          expectOnlyOptions('loadMore([list, ...args])', extra)
+          return lists.loadMore(watchFieldsOf(target, list))
+        },
+        sync: () => lists.sync(type),
       }
     },
     getRun(type: string, id: string, ...extra: unknown[]) {
@@ -119,17 +128,18 @@ function entityHandle(context: ClientContext, address: Address): object {
   })
 }
 
+function watchFieldsOf(target: RequestFields, view: string | unknown[]): RequestFields {
+  const [name, ...args] = typeof view === 'string' ? [view] : view
+  return { ...target, name: name as string, body: toJson(args) }
+}
+
 function watchMethods({ views }: ClientContext, target: RequestFields): object {
-  const fieldsOf = (view: string | unknown[]) => {
-    const [name, ...args] = typeof view === 'string' ? [view] : view
-    return { ...target, name: name as string, body: toJson(args) }
-  }
   return {
     watch(view: string, onValue: () => void, ...rest: [RemoteWatchOptions?]) {
       expectOnlyOptions('watch([view, ...args], onValue)', rest, 'onError')
-      return views.watch(fieldsOf(view), onValue, ...rest)
+      return views.watch(watchFieldsOf(target, view), onValue, ...rest)
     },
-    [STORE_OF]: (view: string) => views.storeOf(fieldsOf(view)),
+    [STORE_OF]: (view: string) => views.storeOf(watchFieldsOf(target, view)),
   }
 }
 

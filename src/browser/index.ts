@@ -11,6 +11,7 @@ export type {
   Client,
   ClientOptions,
   ClientStatus,
+  ListPageOptions,
   Preloaded,
   PreloadOptions,
   RemoteEntity,

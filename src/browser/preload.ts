@@ -1,7 +1,8 @@
 /** Reads a view while a page is rendered on a server (decision 0158). */
+import type { Arguments } from '../app/model/entity/types.js'
 import { ClientError, clientError, expectOnlyOptions } from './errors.js'
 import type { RequestFields, WireError } from './protocol.js'
-import type { Preloaded, PreloadOptions, ViewSelector, ViewValue } from './types.js'
+import type { ListPageOptions, Preloaded, PreloadOptions, RemoteLists, ViewSelector, ViewValue } from './types.js'
 import { fromJson } from './values.js'
 import { storeOf } from './view-store.js'
 
@@ -29,6 +30,12 @@ export function preloadView<Views, Name extends keyof Views & string>(
   view: ViewSelector<NoInfer<Views>, Name>,
   options: PreloadOptions,
 ): Promise<Preloaded<ViewValue<Views, Name>>>
+/** Reads a later page of a list. Only the first page can be passed to `useView`, so render its `value`. */
+export function preloadView<Lists, Name extends keyof Lists & string>(
+  source: RemoteLists<Lists>,
+  page: readonly [Name, ...Arguments<NoInfer<Lists>[Name]>, ListPageOptions],
+  options: PreloadOptions,
+): Promise<Preloaded<ViewValue<Lists, Name>>>
 export async function preloadView(
   source: object,
   view: unknown,

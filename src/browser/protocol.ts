@@ -40,6 +40,17 @@ export interface RequestFields {
   readonly child?: string | undefined
   /** The page still shows a value from an earlier attempt of this watch. */
   readonly hasValue?: boolean
+  /** The page of a list to query. */
+  readonly cursor?: string
+  readonly extent?: ListExtent | undefined
+}
+
+/** Says how much of a list a watch shows. The server answers each extent with rows that it has read afterwards. */
+export interface ListExtent {
+  /** The cursor of the last page to show, or `'end'` for all pages. Without it, the watch shows the first page. */
+  readonly through?: string | undefined
+  /** Numbers the extents of one watch. */
+  readonly sequence: number
 }
 
 export interface RequestMessage extends RequestFields {
@@ -51,7 +62,7 @@ export interface RequestMessage extends RequestFields {
   readonly after?: number | undefined
 }
 
-/** `set` replaces the body of an open request for an input. */
+/** `set` replaces the body of an open request for an input, or the extent of a watched list. */
 export type ClientMessage =
   | RequestMessage
   | { readonly op: 'end'; readonly n: number }
@@ -74,6 +85,8 @@ export interface Update {
   readonly body: unknown
   /** The value does not continue from the one before. */
   readonly isReset?: boolean | undefined
+  /** For a list, the extent that the value answers. */
+  readonly sequence?: number | undefined
   /** The view has rejected or failed, and has no value until a later update. */
   readonly error?: WireError | undefined
 }

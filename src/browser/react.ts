@@ -22,6 +22,7 @@ export interface UseViewOptions<Value> {
 /**
  * Watches a view while the component is mounted, and renders it again when the view changes. Components that watch the
  * same view share one watch, and neither argument needs to be memoized. On a server, it has only a `preloaded` value.
+ * A list grows when its handle's `loadMore` is called with the same name and arguments.
  *
  * @param entity - The result of `client.entity` or `client.lists`, an entity's `live` for a live view, a run for a
  * published value, or null to watch nothing.

@@ -1,4 +1,4 @@
-import { backoffMs } from '../common/base/backoff.js'
+import { type BackoffPolicy, backoffMs } from '../common/base/backoff.js'
 import { Connection } from './connection.js'
 import { ClientError, clientError } from './errors.js'
 import { BACKOFF, type ClientPorts } from './ports.js'
@@ -10,6 +10,8 @@ import { fromJson } from './values.js'
 const PIPELINE_MAX = 64
 /** Room in a message for the fields that are added to each attempt. */
 const ENVELOPE_LENGTH = 200
+/** A watch that is denied asks again about as often as the server checks one that is allowed. */
+const DENIED_BACKOFF = { initialMs: 250, maxMs: 5_000 }
 /** A browser does not tell a page why a handshake has failed. */
 const NO_SOCKET = 'no socket could be opened; if the server is up, it may lack api.attach, or a proxy may drop upgrades'
 
@@ -25,7 +27,7 @@ export interface RequestSpec {
   onError(error: ClientError): void
   /** `isFirst` marks the first update of an attempt. */
   onUpdate?(update: Update, isFirst: boolean): void
-  /** The watch stays open, but its view has no value for now. */
+  /** The watch goes on, but its view has no value for now. A request that has this callback also outlasts a denial. */
   onViewError?(error: ClientError): void
   /** An attempt has ended, and another will follow. A request that has this callback also outlasts a refused login. */
   onInterrupted?(error?: ClientError): void
@@ -101,9 +103,9 @@ export class Requests {
   }
 
   /** Tells the server that the body of an open request has changed. Any later attempt reads the new one anyway. */
-  sendBody(spec: RequestSpec): void {
+  sendBody(spec: RequestSpec, body = spec.fields().body): void {
     const n = this.#queues.get(spec)?.[0]?.n
-    if (n !== undefined) this.connection.link?.send({ op: 'set', n, body: spec.fields().body })
+    if (n !== undefined) this.connection.link?.send({ op: 'set', n, body })
   }
 
   close(): void {
@@ -186,7 +188,7 @@ export class Requests {
       const isFirst = !pending.hasUpdate
       pending.hasUpdate = true
       pending.failures = 0
-      pending.spec.onUpdate?.({ body: fromJson(response.body), isReset: response.isReset }, isFirst)
+      pending.spec.onUpdate?.({ ...response, body: fromJson(response.body) }, isFirst)
       return
     }
     this.#inFlight.delete(response.n)
@@ -206,18 +208,27 @@ export class Requests {
       const report = pending.spec.onViewError ?? pending.spec.onInterrupted
       return report(error)
     }
+    // Nothing tells a page that it has been granted access, so its watches keep asking.
+    if (wire.code === 'PERMISSION_DENIED' && !wire.isRetryable && pending.spec.onViewError !== undefined) {
+      this.#sendLater(pending, DENIED_BACKOFF)
+      return pending.spec.onViewError(error)
+    }
     if (!wire.isRetryable) return this.#fail(pending, error)
     if (wire.code === 'OUT_OF_ORDER') {
       pending.mustBeFirst = true
       return this.#send(pending.queue)
     }
     pending.lastError = error
-    pending.cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, pending.failures, BACKOFF), () => {
+    this.#sendLater(pending, BACKOFF)
+    pending.spec.onInterrupted?.(error)
+  }
+
+  #sendLater(pending: Pending, backoff: BackoffPolicy): void {
+    pending.cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, pending.failures, backoff), () => {
       pending.cancelBackoff = undefined
       this.#send(pending.queue)
     })
     pending.failures++
-    pending.spec.onInterrupted?.(error)
   }
 
   /** An error describes only the last attempt of a change, so it is not passed on if another may have run. */

@@ -55,7 +55,10 @@ export interface UntypedConfig {
           /** Any list. */
           lists: Record<
             string,
-            (state: never, ...args: unknown[]) => { rows: Record<string, unknown>[]; cursor: string | null }
+            (
+              state: never,
+              ...args: unknown[]
+            ) => { rows: Record<string, unknown>[]; cursor: string | null; isFull?: true }
           >
         }
       | {
@@ -103,7 +106,7 @@ export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[
 
 /** What is known about a watched view. */
 export interface ViewState<Value> {
-  /** Undefined before the first value, after a final error, and while the view fails, the entity is missing or the login is refused. */
+  /** Undefined before the first value, after a final error, and while the view fails, the entity is missing or access is denied. */
   readonly value: Value | undefined
   /** Why the watch has ended, or why its last attempt has failed. Its code is `NOT_FOUND` while the entity is missing. */
   readonly error: ClientError | undefined
@@ -137,7 +140,8 @@ export interface Preloaded<Value> {
 export interface RemoteWatchOptions {
   /**
    * Called when the watch fails. It resumes by itself after a transient error, a refused login, or an error of the view.
-   * After `NOT_FOUND`, it resumes when a command creates the entity.
+   * After `NOT_FOUND`, it resumes when a command creates the entity, and after `PERMISSION_DENIED` within five seconds of
+   * being granted access.
    * @defaultValue `console.error`
    */
   readonly onError?: ((error: ClientError) => void) | undefined
@@ -193,13 +197,45 @@ export type RemoteEntity<Commands, Views, Live = unknown> = RemoteEntityMethods<
   readonly [Name in keyof Commands]: (...args: Immutable<Arguments<Commands[Name]>>) => Promise<Result<Commands[Name]>>
 }
 
+/** Selects the page of a list that follows the one with this `cursor`. */
+export interface ListPageOptions {
+  /**
+   * The `cursor` of the page before.
+   * @defaultValue the first page
+   */
+  readonly cursor?: string | null | undefined
+}
+
 /**
- * The lists of an entity type, which are read like views, also with `useView`. A value is one page, as `{ rows, cursor }`.
- * For the next page, pass `{ cursor }` after the list's own arguments. The cursor of the last page is null.
+ * The lists of an entity type, which are read like views, also with `useView`. A value is `{ rows, cursor }`, and its
+ * cursor is null if no rows follow. A watched list is always the start of the list as it was at one moment, without a
+ * gap or a repeated row.
  */
 export interface RemoteLists<Lists> extends Watchable<Lists> {
-  /** Reads one page. It reflects every command that completed before the query. */
-  query<Name extends keyof Lists & string>(list: Name, ...args: Arguments<Lists[Name]>): Promise<Result<Lists[Name]>>
+  /**
+   * Reads one page. It reflects every command that completed before the query. For the next page, pass `{ cursor }` after
+   * the list's own arguments.
+   */
+  query<Name extends keyof Lists & string>(
+    list: Name,
+    ...args: [...Arguments<Lists[Name]>, page?: ListPageOptions]
+  ): Promise<Result<Lists[Name]>>
+  /**
+   * Adds the next page to a list that this client watches, and resolves once its watchers have it. Until the first call, a
+   * list has at most `limit` rows. From then on it keeps its end, so new rows push none out. A call has no effect at the end
+   * of the list, and joins one that is in progress.
+   *
+   * @throws ClientError `FAILED_PRECONDITION` if the list is not watched, `TOO_LARGE` if its value has `isFull`, which is at
+   * 10,000 rows or 768 KiB, or `DEADLINE_EXCEEDED` after the client's `timeout`.
+   */
+  loadMore<Name extends keyof Lists & string>(list: ViewSelector<Lists, Name>): Promise<void>
+  /**
+   * Resolves once the lists of this type that the client watches show every command that completed before the call. A
+   * list otherwise follows a command a moment later. It does not wait for a list that has an error instead of a value.
+   *
+   * @throws ClientError `DEADLINE_EXCEEDED` after the client's `timeout`.
+   */
+  sync(): Promise<void>
 }
 
 /** The options of {@link RemoteRunMethods.output}. */

@@ -2,8 +2,8 @@ import { applyEdit } from '../app/model/entity/patch/apply-edit.js'
 import { readOnly } from '../app/model/entity/patch/read-only.js'
 import { type ClientError, notify } from './errors.js'
 import type { Inputs } from './inputs.js'
-import type { RequestFields } from './protocol.js'
-import type { Requests } from './requests.js'
+import type { ListExtent, RequestFields } from './protocol.js'
+import type { RequestSpec, Requests } from './requests.js'
 import type { RemoteWatchOptions, ViewState } from './types.js'
 import { LOADING, type ViewStore } from './view-store.js'
 
@@ -15,7 +15,7 @@ interface Change {
 type Listener = (change: Change) => void
 
 /** A watch on the server, which all listeners of the same view and arguments share. */
-interface SharedWatch {
+export interface SharedWatch {
   readonly fields: RequestFields
   state: ViewState<unknown>
   readonly listeners: Set<Listener>
@@ -23,6 +23,14 @@ interface SharedWatch {
   stop?: (() => void) | undefined
   /** Its run has ended, and the server waits for the next one with the same id. */
   awaitsSuccessor?: boolean
+  /** The request of the last start. */
+  spec?: RequestSpec
+  /** How much of a list it shows. Undefined until the page has called `loadMore` or `sync`. */
+  extent?: ListExtent | undefined
+  /** The sequence number of the extent that a list shows. */
+  shownSequence?: number
+  /** They are told the sequence number of the extent that a list shows, or Infinity once it has no value to wait for. */
+  readonly waiters: Set<(sequence: number) => void>
 }
 
 /** The views that a client watches. */
@@ -61,6 +69,11 @@ export class Views {
     }
   }
 
+  /** Returns the watches that have listeners, or have just lost their last. */
+  all(): SharedWatch[] {
+    return [...this.#watches.values()]
+  }
+
   /** Tries again the watches that have failed for good, because another login may be allowed to see them. */
   restartFailed(): void {
     for (const watch of this.#watches.values()) if (watch.stop === undefined) this.#start(watch)
@@ -78,7 +91,7 @@ export class Views {
 
   #subscribe(fields: RequestFields, onChange: Listener, initial: ViewState<unknown> = LOADING): () => void {
     const key = JSON.stringify(fields)
-    const watch = this.#watches.get(key) ?? { fields, state: LOADING, listeners: new Set() }
+    const watch = this.#watches.get(key) ?? { fields, state: LOADING, listeners: new Set(), waiters: new Set() }
     // A change may have been queued before the listener is removed.
     const listener: Listener = (change) => {
       if (watch.listeners.has(listener)) onChange(change)
@@ -101,46 +114,62 @@ export class Views {
     if (watch?.listeners.size !== 0) return
     this.#watches.delete(key)
     watch.stop?.()
+    watch.stop = undefined
+    releaseWaiters(watch)
     this.#inputs.countWatch(fields, -1)
   }
 
   #start(watch: SharedWatch): void {
     const publish = (state: ViewState<unknown>, isReset?: boolean) => setState(watch, state, isReset)
     const onError = (error: unknown) => {
+      const { code } = error as ClientError
       watch.stop = undefined
+      // After another login or a deploy, the cursor may no longer belong to the list. It then starts at its first page.
+      if (code === 'INVALID_ARGUMENT' && watch.extent?.through !== undefined) {
+        watch.extent = { sequence: watch.extent.sequence }
+        return this.#start(watch)
+      }
       // Closing the client ends its watches, which is no news to the page.
-      if ((error as ClientError).code === 'CANCELLED') publish({ ...watch.state, isStale: true })
+      if (code === 'CANCELLED') publish({ ...watch.state, isStale: true })
       else publish({ ...LOADING, error: error as ClientError })
+      releaseWaiters(watch)
     }
     /** The value that the next edit applies to. The page never gets a part of it that could be changed. */
     let base: unknown
     watch.awaitsSuccessor = false
+    watch.spec = {
+      fields: () => ({
+        ...watch.fields,
+        extent: watch.extent,
+        ...(watch.state.value !== undefined && { hasValue: true }),
+      }),
+      onUpdate({ body, isReset, sequence = 0 }, isFirst) {
+        watch.awaitsSuccessor = watch.fields.op === 'watchRun' && (body as unknown[]).length === 0
+        if (watch.awaitsSuccessor) return
+        const before = base
+        base = (body as unknown[]).reduce(applyEdit, base)
+        // A new host of the entity sends the whole value, even if the page has it.
+        const isNews = !Object.is(base, before) || isFirst || isReset || watch.state.isStale
+        if (isNews) publish({ value: readOnly(base), error: undefined, isStale: false }, isFirst || isReset)
+        watch.shownSequence = sequence
+        releaseWaiters(watch, sequence)
+      },
+      onViewError: (error) => publish({ ...LOADING, error }),
+      onInterrupted: (error) => {
+        // A page must not go on showing what a user could see before logging out.
+        const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
+        publish({ value, error, isStale: true })
+      },
+      onReply: () => {
+        watch.stop = undefined
+        if (!watch.awaitsSuccessor) return
+        publish(LOADING)
+        this.#start(watch)
+      },
+      onError,
+    }
     try {
-      watch.stop = this.#requests.add({
-        fields: () => (watch.state.value === undefined ? watch.fields : { ...watch.fields, hasValue: true }),
-        onUpdate({ body, isReset }, isFirst) {
-          watch.awaitsSuccessor = watch.fields.op === 'watchRun' && (body as unknown[]).length === 0
-          if (watch.awaitsSuccessor) return
-          const before = base
-          base = (body as unknown[]).reduce(applyEdit, base)
-          // A new host of the entity sends the whole value, even if the page has it.
-          if (Object.is(base, before) && !(isFirst || isReset || watch.state.isStale)) return
-          publish({ value: readOnly(base), error: undefined, isStale: false }, isFirst || isReset)
-        },
-        onViewError: (error) => publish({ ...LOADING, error }),
-        onInterrupted: (error) => {
-          // A page must not go on showing what a user could see before logging out.
-          const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
-          publish({ value, error, isStale: true })
-        },
-        onReply: () => {
-          watch.stop = undefined
-          if (!watch.awaitsSuccessor) return
-          publish(LOADING)
-          this.#start(watch)
-        },
-        onError,
-      })
+      watch.stop = this.#requests.add(watch.spec)
     } catch (error) {
       onError(error)
     }
@@ -150,4 +179,14 @@ export class Views {
 function setState(watch: SharedWatch, state: ViewState<unknown>, isReset = false): void {
   watch.state = state
   for (const listener of watch.listeners) notify(listener, { state, isReset })
+  if (hasFailed(watch)) releaseWaiters(watch)
+}
+
+/** Whether the watch shows an error instead of a value. It may yet recover. */
+export function hasFailed({ state }: SharedWatch): boolean {
+  return state.value === undefined && state.error !== undefined
+}
+
+function releaseWaiters({ waiters }: SharedWatch, sequence = Number.POSITIVE_INFINITY): void {
+  for (const waiter of waiters) waiter(sequence)
 }

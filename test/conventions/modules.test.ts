@@ -66,6 +66,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/runtime': {
     imports: [
       'src/app/model',
+      'src/client/changes/after-version.ts',
       'src/client/cluster-id.ts',
       'src/client/data/keys.ts',
       'src/client/scans/at-version.ts',

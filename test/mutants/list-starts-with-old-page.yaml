@@ -4,7 +4,7 @@ killedBy:
   test: test/app/http/socket/lists
   title: starts with all acknowledged commands, although others watch an older page
 edits:
-  - file: src/app/runtime/host/lists/watched-page.ts
+  - file: src/app/runtime/host/lists/watched-list.ts
     text: |-
       firstRead = this.#readsStarted + 1
     replacement: |-

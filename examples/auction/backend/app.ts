@@ -36,9 +36,9 @@ export default defineApp({
     }),
     exposeList(Auction, 'search', {
       schemas: [z.string().max(80)],
-      prefix: ({ caller }, text) => [tenantOf(caller), wordsOf(text)[0] ?? ''],
+      prefix: ({ caller }) => [tenantOf(caller)],
+      bounds: (_, text) => ({ startsWith: wordsOf(text)[0] ?? '' }),
       limit: 6,
-      reverse: true,
       authorize: isLoggedIn,
     }),
     exposeList(Auction, 'byBidder', {

@@ -26,9 +26,7 @@ async function asVisitor() {
 
 export const preload = {
   auction: async (id: string) => preloadView(client.entity('auction', id), 'page', await asVisitor()),
-  ending: async (cursor?: string) => preloadView(client.lists('auction'), ['ending', { cursor }], await asVisitor()),
-  search: async (word: string, cursor?: string) =>
-    preloadView(client.lists('auction'), ['search', word, { cursor }], await asVisitor()),
+  ending: async () => preloadView(client.lists('auction'), 'ending', await asVisitor()),
   mine: async () => preloadView(client.lists('auction'), 'mine', await asVisitor()),
 }
 

@@ -73,8 +73,8 @@ export interface Action extends Omit<HttpAccess, 'caller' | 'address'> {
   readonly isOfEntity?: true
   /** The action reads a view that is computed for each caller. */
   readonly isPerCaller?: boolean
-  /** Identifies the page of a list that the action reads. */
-  readonly listPage?: string
+  /** Identifies the list that the action reads, with its prefix and bounds, and says how far a watch has loaded it. */
+  readonly list?: { readonly id: string; readonly through: string }
   /** Throws if the host, which parses the client's value again, would not get `input`. */
   readonly expectRepeatable?: () => Promise<void>
 }
@@ -233,7 +233,7 @@ export class Access {
 
   /** Asks one of the app's hooks about an action. The input that it reads must be the one that the handler will get. */
   askHook<T>(name: string, action: Action, hook: (access: HttpAccess) => T | Promise<T>): Promise<T> {
-    const { isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, listPage: _listPage, ...rest } = action
+    const { isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, list: _list, ...rest } = action
     const { expectRepeatable, ...described } = rest
     const access = { ...described, caller: this.caller, address: this.#source.ticket.address }
     let hasReadInput = false
@@ -292,6 +292,16 @@ export class Access {
     }
   }
 
+  /**
+   * Admits a further feed for an open stream, as for a list that has grown. Returns the function to call when the stream
+   * no longer uses it.
+   *
+   * @throws HoldfastError `OVERLOADED` if the client has too many watches or feeds.
+   */
+  admitFeed(action: Action): () => void {
+    return this.#source.ticket.admitWatch(this.#feedOf(action))
+  }
+
   /** Whether an admitted client has a further permission on the same type. Only a gateway with TLS can deny one. */
   hasPermission(permission: AppVerb): boolean {
     const { guard, type } = this.#policy
@@ -310,10 +320,14 @@ export class Access {
    * Returns the feed to charge to the client. It is null for a view without arguments that is the same for all callers,
    * because a client cannot multiply such feeds.
    */
-  #feedOf({ id, name, isPerCaller, listPage }: Action): Feed | null {
+  #feedOf({ id, name, isPerCaller, list }: Action): Feed | null {
     const { viewArguments } = this.#source
     const bytes = FEED_BYTES_PER_CHARACTER * viewArguments.length
-    if (listPage !== undefined) return { entity: `${this.#policy.type} ${name}`, view: listPage, bytes }
+    // A host keeps each list apart, like an entity, with a feed for each length at which it is watched.
+    if (list !== undefined) {
+      const throughBytes = FEED_BYTES_PER_CHARACTER * list.through.length
+      return { entity: `${this.#policy.type} ${list.id}`, view: list.through, bytes: bytes + throughBytes }
+    }
     if (!isPerCaller && ['', '[]'].includes(viewArguments)) return null
     const key = JSON.stringify([name, isPerCaller ? this.caller : null, viewArguments])
     const view = createHash('sha256').update(key).digest('base64')

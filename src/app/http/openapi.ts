@@ -9,6 +9,7 @@ const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
   'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
   cursor: { in: 'query', description: 'The "cursor" of the previous page.' },
+  through: { in: 'query', description: 'The "cursor" of the last page that a stream shows, or "end" for all pages.' },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },
   label: {

@@ -43,6 +43,7 @@ export interface RouteDescription {
   readonly parameters?: readonly (
     | 'Idempotency-Key'
     | 'cursor'
+    | 'through'
     | 'wait'
     | 'status'
     | 'label'

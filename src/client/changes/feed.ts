@@ -57,7 +57,8 @@ export class ChangeFeed {
     const { start, end, from } = this.#options
     if (start >= end)
       throw new HoldfastError('INVALID_ARGUMENT', 'the span has no keys; expected a start below its end')
-    if (typeof from === 'object') return this.#resume(decodeCursor(from.cursor))
+    if (typeof from === 'object')
+      return 'cursor' in from ? this.#resume(decodeCursor(from.cursor)) : this.#locateAt(from.after)
     if (from === 'snapshot') return this.#locate()
     return this.#deps.opening.open({ start, end }, () => this.#locate(), this.#call.signal)
   }
@@ -75,6 +76,12 @@ export class ChangeFeed {
     if (ranges.length > 1) await this.#pinRanges(at, { ...this.#call, weak: { kind: 'follower' } })
     const frontier = await this.#frontierOf(ranges.map((range) => ({ ...range, after: at })))
     return { cluster, frontier, end, snapshotFrom: start }
+  }
+
+  async #locateAt(after: Version): Promise<WatchPosition> {
+    const { start, end } = this.#options
+    const { cluster } = await this.#deps.ready(this.#call)
+    return { cluster, frontier: await this.#frontierOf([{ start, end, after }]), end, snapshotFrom: null }
   }
 
   async #frontierOf(ranges: readonly RangeVersion[]): Promise<FrontierEntry[]> {

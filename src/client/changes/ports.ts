@@ -1,4 +1,4 @@
-import type { Key } from '../../common/base/ids.js'
+import type { Key, Version } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
@@ -25,7 +25,8 @@ export interface FeedDeps extends RangeSource {
 export interface FeedRequest extends BatchSize {
   readonly start: Key
   readonly end: Key
-  readonly from: 'now' | 'snapshot' | { readonly cursor: string }
+  /** `after` is a version that all ranges of the span have reached. */
+  readonly from: 'now' | 'snapshot' | { readonly cursor: string } | { readonly after: Version }
   readonly keysOnly: boolean
   /** How long a batch that is not full waits for more changes. */
   readonly lingerMs: number

@@ -204,12 +204,12 @@ const SNIPPETS: ExposingApp[] = [
       await lamp.as(victim).bid!(5)
       return { auction: 'acme:lamp' }
     },
-    inputs: { 'auction.list.search': ['lamp'] },
+    inputs: { 'auction.call.bid': [1], 'auction.list.search': ['lamp'], 'auction.list.week': [Date.now()] },
     open: [
       {
-        operations: ['auction.list.ending', 'auction.list.search'],
+        operations: ['auction.call.bid', 'auction.list.ending', 'auction.list.search', 'auction.list.week'],
         to: SAME_TENANT,
-        reason: 'The users of a tenant see its auctions.',
+        reason: 'The users of a tenant see its auctions, and bid for them.',
       },
     ],
   },

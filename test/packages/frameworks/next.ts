@@ -12,6 +12,14 @@ import { Site } from './site.js'
 import { TARBALLS } from './tarballs.js'
 
 const MORE_LOTS = ['Walnut armchair', 'Film camera, 1974', 'Road bicycle', 'Copper kettle', 'Star atlas', 'Floor lamp']
+/** With these, the list is several screens long. They end after all others. */
+const LATE_LOTS = Array.from({ length: 15 }, (_, at) => `Print ${at + 1}`)
+
+/** Runs in a page, and keeps the titles of the list after each change of it. */
+const RECORD_TITLES = `
+window.seenTitles = []
+new MutationObserver(() => seenTitles.push([...document.querySelectorAll('h3')].map((each) => each.textContent)))
+  .observe(document.querySelector('main section'), { childList: true, subtree: true })`
 
 /** Next.js loads the module of a dynamic route in a second process too, to look for static paths. */
 const HOSTING_PAGE = `
@@ -62,6 +70,19 @@ async function sell(page: Page, title: string, seconds: number): Promise<void> {
   await page.getByLabel('Duration').fill(String(seconds))
   await click(page, 'Start the auction')
   await page.waitForURL('/auctions/*')
+}
+
+async function sellAnother(page: Page, title: string, seconds: number): Promise<void> {
+  await goHome(page)
+  await sell(page, title, seconds)
+}
+
+async function scrollTo(page: Page, title: string): Promise<void> {
+  const scrollAndLook = async () => {
+    await page.evaluate('scrollBy(0, 300)')
+    return page.locator('h3').allInnerTexts()
+  }
+  await expect.poll(scrollAndLook, POLL).toContain(title)
 }
 
 async function bid(page: Page, dollars: number): Promise<void> {
@@ -186,8 +207,7 @@ function pageTests(site: Site): void {
   })
 
   it('lets the winner pay, also after a declined card', async () => {
-    await goHome(ann)
-    await sell(ann, 'Chess set', 12)
+    await sellAnother(ann, 'Chess set', 12)
     await bid(ann, 15)
     await ann.getByLabel('Card').selectOption('test-empty')
     await click(ann, 'Pay')
@@ -197,25 +217,53 @@ function pageTests(site: Site): void {
     await textOf(ann).toContain('Paid')
   })
 
-  it('pages through the open auctions', async () => {
+  it('loads more auctions until the screen is full', async () => {
     for (const [at, title] of MORE_LOTS.entries()) {
-      await goHome(ann)
-      await sell(ann, title, 2_400 * (at + 1))
+      await sellAnother(ann, title, 2_400 * (at + 1))
       if (at % 2 === 0) await bid(ann, 180 - 35 * at)
     }
     await goHome(ann)
     await textOf(ann).toContain('h left')
-    await titlesOf(ann).toHaveLength(6)
+    await titlesOf(ann).toEqual(['Brass desk lamp', ...MORE_LOTS])
     await textOf(ann).not.toContain('Open')
     await maybeScreenshot(ann, 'auction')
-    await ann.getByText('Next page').click()
-    await titlesOf(ann).toEqual(['Floor lamp'])
   })
 
-  it('searches', async () => {
-    await ann.getByLabel('Search').fill('LAMP')
-    await ann.keyboard.press('Enter')
-    await titlesOf(ann).toEqual(['Floor lamp', 'Brass desk lamp'])
+  it('scrolls without end while auctions start and end', { timeout: 180_000 }, async () => {
+    const lasting = ['Brass desk lamp', ...MORE_LOTS, ...LATE_LOTS]
+    for (const [at, title] of LATE_LOTS.entries()) await sellAnother(ann, title, 20_000 + 1_000 * at)
+    await bob.goto('/')
+    await bob.getByText('Live', { exact: true }).waitFor()
+    await bob.evaluate(RECORD_TITLES)
+    await sellAnother(ann, 'Quick sale', 8)
+    await titlesOf(bob).toContain('Quick sale')
+    await titlesOf(bob).not.toContain('Print 15')
+    await Promise.all([scrollTo(bob, 'Print 15'), sellAnother(ann, 'Quicker sale', 5)])
+    await titlesOf(bob).toContain('Quicker sale')
+    await titlesOf(bob).toEqual(lasting)
+    const seen = await bob.evaluate<string[][]>('seenTitles')
+    expect(seen.length).toBeGreaterThan(4)
+    for (const titles of seen) {
+      const others = titles.filter((title) => !title.startsWith('Quick'))
+      expect(others).toEqual(lasting.slice(0, others.length))
+      expect(new Set(titles).size).toBe(titles.length)
+    }
+  })
+
+  it('searches as you type, and keeps the results live', async () => {
+    const search = bob.getByLabel('Search')
+    await search.pressSequentially('LA')
+    await titlesOf(bob).toEqual(['Brass desk lamp', 'Floor lamp'])
+    await sellAnother(ann, 'Lava lamp', 3_000)
+    await titlesOf(bob).toEqual(['Brass desk lamp', 'Lava lamp', 'Floor lamp'])
+    await search.pressSequentially('v')
+    await titlesOf(bob).toEqual(['Lava lamp'])
+    await search.fill('pr')
+    await titlesOf(bob).toContain('Print 1')
+    await scrollTo(bob, 'Print 15')
+    await titlesOf(bob).toEqual(LATE_LOTS)
+    await maybeScreenshot(bob, 'auction-search')
+    await bob.goto(lampUrl)
   })
 
   it.each([

@@ -42,14 +42,16 @@ export type WorkLimitName =
   | 'looseOutputRowsMax'
   | 'deadLetterEntitiesMax'
 
+type IndexLimitName = 'indexBuildPageEntities' | 'listRowsMax' | 'listBytesMax'
+
 /**
  * `outboxBytesMax` keeps its default, because no workload has a runaway cycle, and so no message may fail for it.
- * `idempotencyRecordMs` does too, because a call that is retried after that time runs again. Only the catalog
- * has indexes, and its own plan limits their builds.
+ * `idempotencyRecordMs` does too, because a call that is retried after that time runs again. The workloads that have
+ * indexes and lists set the limits of those in their own plans.
  */
 export const smallLimits: Readonly<
   Record<
-    Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax' | 'indexBuildPageEntities'>,
+    Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax' | IndexLimitName>,
     readonly number[]
   >
 > = {

@@ -18,6 +18,7 @@ export interface ClientQuota {
   readonly watches?: number | undefined
   /**
    * The different arguments with which the views of one entity are watched. A view per caller counts for each caller.
+   * It also limits the different lengths at which one list is watched.
    * @defaultValue 300 per caller, and 600 per address
    */
   readonly feedsPerEntity?: number | undefined

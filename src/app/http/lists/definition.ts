@@ -1,18 +1,24 @@
 /**
- * A *list* is the part of an entity type's index that clients may read: the rows whose leading fields equal a *prefix*.
+ * A *list* is the part of an entity type's index that clients may read: the rows whose leading fields equal a *prefix*,
+ * and whose next field may have to lie within *bounds*.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { type AnyQuery, keyValues } from '../../../common/base/index-keys.js'
 import type { Schema } from '../../../common/base/schema.js'
+import { encodeTuple } from '../../../common/base/tuple.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import type { IndexSpec } from '../../model/entity/indexes/definition.js'
 import type { Exposure } from '../expose.js'
+
+export type ListFunction = (context: { readonly caller: string }, ...args: unknown[]) => unknown
 
 /** The arguments of `exposeList`, validated and with their defaults. */
 export interface ListDefinition {
   readonly definition: EntityDefinition
   readonly index: IndexSpec
   readonly name: string
-  readonly prefix: readonly unknown[] | ((context: { readonly caller: string }, ...args: unknown[]) => unknown)
+  readonly prefix: readonly unknown[] | ListFunction
+  readonly bounds: ListFunction | undefined
   readonly schemas: readonly Schema[]
   readonly limit: number
   readonly reverse: boolean
@@ -35,4 +41,43 @@ export function expectPrefix({ name, on }: IndexSpec, prefix: unknown): asserts 
     ? "; an index leaves out entities with a null field, so store a value such as '' to list them"
     : ''
   throw invalidArgument(`the prefix of ${name}`, prefix, expected + advice)
+}
+
+/** It sorts after every character that a text can continue with. */
+const LAST_CHARACTER = '\u{10ffff}'
+
+/** Validates what `bounds` has returned, and converts it to the bounds of a query, which begin at the first field. */
+export function queryBoundsOf(
+  { name, on }: IndexSpec,
+  prefix: readonly unknown[],
+  bounds: unknown,
+): Pick<AnyQuery, 'start' | 'end'> {
+  if (prefix.length === on.length)
+    throw invalidArgument(`the prefix of ${name}`, prefix, 'fewer values, because bounds apply to the field after them')
+  const { start, end } = rangeOf(bounds)
+  const query = {
+    ...(start !== undefined && { start: [...prefix, start] }),
+    ...(end !== undefined && { end: [...prefix, end] }),
+  }
+  const [startKey, endKey] = [query.start, query.end].map(
+    (values) => values && encodeTuple(keyValues(on, values, { isPrefix: true })),
+  )
+  // A user who types a range may well swap its ends. That selects no rows, and is not an error.
+  const isReversed = startKey !== undefined && endKey !== undefined && startKey > endKey
+  return isReversed ? { start: [...prefix, start], end: [...prefix, start] } : query
+}
+
+/** A missing value is refused, because ignoring it would show more rows than the author has meant to. */
+function rangeOf(bounds: unknown): { readonly start?: unknown; readonly end?: unknown } {
+  const isObject = typeof bounds === 'object' && bounds !== null && Object.getPrototypeOf(bounds) === Object.prototype
+  if (isObject) {
+    const entries = Object.entries(bounds)
+    const { startsWith } = bounds as { startsWith?: unknown }
+    if (entries.length === 1 && typeof startsWith === 'string')
+      return { start: startsWith, end: startsWith + LAST_CHARACTER }
+    const isBound = ([key, value]: [string, unknown]) =>
+      ['start', 'end'].includes(key) && value !== undefined && value !== null
+    if (entries.every(isBound)) return bounds
+  }
+  throw invalidArgument('its result', bounds, '{ start, end } or { startsWith }; leave out a bound that has no value')
 }

@@ -23,17 +23,23 @@ type ParsedArguments<Schemas> = Schemas extends readonly [Schema<infer First>, .
   ? [First, ...ParsedArguments<Rest>]
   : []
 
-/** The first argument of a list's `prefix`. */
+/** The first argument of a list's `prefix` and `bounds`. */
 export interface ListContext {
   /** The name that `authenticate` returned. If you read it for an anonymous client, the request gets 401. */
   readonly caller: string
 }
+
+/** Limits the values of one field of a list. `start` is inclusive and `end` exclusive, also if the list is reversed. */
+export type ListBounds<Value = unknown> =
+  | { readonly start?: Value; readonly end?: Value; readonly startsWith?: never }
+  | { readonly startsWith: Value & string; readonly start?: never; readonly end?: never }
 
 /** The options of {@link exposeList}. */
 export interface ExposeListOptions<
   Prefix extends readonly unknown[] = readonly unknown[],
   Schemas extends readonly Schema[] = readonly Schema[],
   Name extends string = string,
+  Values extends readonly unknown[] = readonly unknown[],
 > {
   /**
    * Who may read the list, and with which arguments. They see all rows within their `prefix`, whatever the rule of the
@@ -47,6 +53,14 @@ export interface ExposeListOptions<
    */
   readonly prefix: Prefix | ((context: ListContext, ...args: ParsedArguments<Schemas>) => Prefix)
   /**
+   * Limits the field that follows the prefix, to a range or to the strings that start with a text. The rules of `prefix`
+   * apply. An open watch does not call it again, so take the time from an argument, and not from a clock.
+   * @defaultValue all rows within the prefix
+   */
+  readonly bounds?:
+    | ((context: ListContext, ...args: ParsedArguments<Schemas>) => NoInfer<ListBounds<Values[Prefix['length']]>>)
+    | undefined
+  /**
    * One schema for each argument that clients pass. `authorize` gets the parsed values as `input`.
    * @defaultValue no arguments
    */
@@ -57,7 +71,7 @@ export interface ExposeListOptions<
    */
   readonly name?: Name | undefined
   /**
-   * The number of rows of a page, at most 500.
+   * The number of rows of a page, at most 500. A watch starts with one page, and `loadMore` adds another.
    * @defaultValue 100
    */
   readonly limit?: number | undefined
@@ -69,7 +83,7 @@ export interface ExposeListOptions<
 }
 
 /**
- * Serves a part of an index as a list, which clients query, page through and watch like a view. Its rows have the
+ * Serves a part of an index as a list, which clients query page by page, or watch as one array. Its rows have the
  * entity's id and all fields of the index, so a list has to say for itself who may read them.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if `authorize` is missing, there is no such index, or an option is invalid.
@@ -95,16 +109,19 @@ export function exposeList<
 >(
   entity: Entity<S> & Indexed<X> & { readonly type: Type },
   index: Index,
-  options: ExposeListOptions<Prefix, Schemas, Name>,
+  options: ExposeListOptions<Prefix, Schemas, Name, IndexValues<S, X[Index]>>,
 ): Exposure<{
   listsOf: Type
-  /** A page reads a list like a view whose last parameter selects the page. */
+  /** A page reads a list like a view. */
   lists: Record<
     Name,
     (
       state: never,
-      ...args: [...ParsedArguments<Schemas>, page?: { readonly cursor?: string | null | undefined }]
-    ) => RowPage<IndexRow<S, X[Index]>>
+      ...args: ParsedArguments<Schemas>
+    ) => RowPage<IndexRow<S, X[Index]>> & {
+      /** Set if a watched list has reached its largest size, and so cannot load the rows that follow. */
+      readonly isFull?: true
+    }
   >
 }>
 export function exposeList(
@@ -122,20 +139,27 @@ export function exposeList(
   }
   expectOptions(options, {
     prefix: typeof options?.prefix === 'function' ? 'a function' : 'an array',
+    bounds: 'a function or undefined',
     schemas: 'an array or undefined',
     name: 'a string or undefined',
     limit: 'a positive integer or undefined',
     reverse: 'true or false or undefined',
     authorize: 'a string or a function or undefined',
   })
-  const { prefix, schemas = [], name = indexName, limit = PAGE_ROWS, reverse = false, authorize } = options
+  const { prefix, bounds, schemas = [], name = indexName, limit = PAGE_ROWS, reverse = false, authorize } = options
   expectName('the name of the list', name)
   for (const [at, schema] of schemas.entries()) expectSchema(`schemas[${at}]`, schema ?? null)
   if (typeof prefix !== 'function') expectPrefix(index, prefix)
-  else if (prefix.length - 1 > schemas.length)
-    throw invalidArgument('the number of schemas', schemas.length, 'one for each parameter of prefix after the first')
+  for (const [option, value] of Object.entries({ prefix, bounds })) {
+    if (typeof value !== 'function' || value.length - 1 <= schemas.length) continue
+    throw invalidArgument(
+      'the number of schemas',
+      schemas.length,
+      `one for each parameter of ${option} after the first`,
+    )
+  }
   expectRule(`the list ${name} of ${definition.type}`, 'authorize', authorize, '({ caller }) => caller !== null')
-  const list = { definition, index, name, prefix, schemas, limit: pageLimitOf({ limit }), reverse }
+  const list = { definition, index, name, prefix, bounds, schemas, limit: pageLimitOf({ limit }), reverse }
   const exposure: ListExposure = { definition, authorize: authorize as AccessRule, list }
   return exposure
 }

@@ -1,28 +1,44 @@
 /**
  * Turns a client's request for a *list* into a query of an index. A list is the part of an index whose leading fields
- * equal a *prefix*, which the app may compute from the caller. HTTP routes and sockets share this (decision 0139).
+ * equal a *prefix*, which the app may compute from the caller, as it may the *bounds* of the next field. HTTP routes and
+ * sockets share this (decision 0139).
  */
 
+import { onAbort } from '../../../common/base/abort.js'
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { AnyQuery } from '../../../common/base/index-keys.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
 import { cloneValue, encode, encodeChecked, expectSynchronous } from '../../model/entity/values.js'
+import { LIST_CURSOR_LENGTH_MAX } from '../../runtime/base/messages.js'
 import { viewKeyOf } from '../../runtime/base/view-key.js'
-import type { WatchTarget } from '../../runtime/caller/view-poller.js'
-import { listNotReadyError } from '../../runtime/host/lists/watched-page.js'
+import type { ViewChange } from '../../runtime/caller/view-change.js'
+import { viewPollerOf } from '../../runtime/host/app.js'
+import { listNotReadyError } from '../../runtime/host/lists/watched-list.js'
 import type { Access, Action } from '../access.js'
 import { callSynchronously } from '../hooks.js'
 import { validateClientArguments } from '../inputs.js'
 import type { OperationContext } from '../operations.js'
-import { expectPrefix, type ListDefinition } from './definition.js'
+import { expectPrefix, type ListDefinition, type ListFunction, queryBoundsOf } from './definition.js'
 
-/** One page of a list, which may be read or watched once `action` is authorized. */
-interface PreparedList {
-  readonly action: Action
-  readonly target: WatchTarget
-  read(): Promise<unknown>
+/** It is the cursor of the last page that a watcher sees, or `END_CURSOR`. Without it, the watcher sees the first page. */
+type Through = string | undefined
+
+interface ListWatchOptions {
+  readonly through: Through
+  /** The last change from an earlier call of `watch`, so that the client gets only the rows that it lacks. */
+  readonly follows?: ViewChange | undefined
+  readonly signal: AbortSignal
+}
+
+/** A list with its arguments, which may be read or watched once its action is authorized. */
+export interface PreparedList {
+  actionOf(through?: Through): Action
+  read(cursor: string | null): Promise<unknown>
+  /** The first change shows every command that was acknowledged before. It comes even if the signal has aborted. */
+  watch(options: ListWatchOptions): AsyncIterable<ViewChange>
 }
 
 /** Separates a list's own arguments from the `{ cursor }` that may follow them. */
@@ -38,41 +54,102 @@ export function splitListArguments(
   return { args: all.slice(0, schemas.length), cursor }
 }
 
+/** Validates a cursor that a client has sent apart from the arguments. The host checks that it belongs to the list. */
+export function expectCursorText(name: string, cursor: unknown): asserts cursor is Through {
+  if (cursor === undefined) return
+  if (typeof cursor === 'string' && cursor.length <= LIST_CURSOR_LENGTH_MAX && /^[\w.-]+$/.test(cursor)) return
+  throw invalidArgument(name, cursor, 'the unmodified cursor of a page of this list')
+}
+
+/** A page that is watched from a cursor on would overlap the page before it after a deletion, or leave a gap. */
+export function expectNoCursor(cursor: string | null, advice: string): void {
+  if (cursor !== null)
+    throw invalidArgument('the cursor of a watch', cursor, `none, because a watch starts at the first row; ${advice}`)
+}
+
 export async function prepareList(
   { app, access }: OperationContext,
   list: ListDefinition,
-  { args, cursor }: { args: unknown[]; cursor: string | null },
+  args: unknown[],
 ): Promise<PreparedList> {
   const { definition, index, name, limit, reverse } = list
-  access.admitListPage(limit)
   const { input } = await validateClientArguments(access, list, args)
-  const query = { prefix: prefixFor(access, list, input), limit, reverse, cursor }
-  // A watch is sent to the host of an entity id, so we make one up from the query. All viewers of the same page get the
-  // same id, so one host keeps that page up to date for all of them.
+  const prefix = prefixFor(access, list, input)
+  const query = { prefix, ...boundsFor(access, list, { prefix, input }), limit, reverse }
+  // A watch is sent to the host of an entity id, so we make one up from the query. All viewers of the same list get the
+  // same id, so one host keeps it up to date for all of them, however far each has loaded it.
   const id = viewKeyOf({ view: index.name, args: encodeChecked('the query', query, appLimits) })
+  const view = [index.name, signatureOf(index), query] as const
+  const target = { type: definition.type, id, view, isLive: false, isList: true } as const
   return {
-    action: { operation: 'list', id: '', name, input, isOfEntity: true, listPage: id },
-    target: { type: definition.type, id, view: [index.name, signatureOf(index), query], isLive: false, isList: true },
-    async read() {
+    actionOf: (through = '') => ({ operation: 'list', id: '', name, input, isOfEntity: true, list: { id, through } }),
+    async read(cursor) {
       const page = await app
         .index(definition as unknown as string, index.name)
-        .scanPage(query)
+        .scanPage({ ...query, cursor })
         .catch((error: HoldfastError) => {
           throw error.code === 'FAILED_PRECONDITION' ? listNotReadyError(definition.type) : error
         })
       access.chargeListBytes(encode(page).length)
       return page
     },
+    watch({ signal, ...options }) {
+      const watcher = { ...target, ...options, caller: access.caller, visitor: access.visitor }
+      return chargingFirstChange(access, signal, (stop) => viewPollerOf(app).watch({ ...watcher, signal: stop }))
+    },
   }
 }
 
-function prefixFor(
-  { shared, caller }: Access,
-  { name, index, prefix }: ListDefinition,
-  args: unknown[],
-): readonly unknown[] {
+/**
+ * The first value is read for this watcher alone, so it is charged for that read. Later reads are shared. The signal
+ * takes effect only after that, or a client could have large lists read for free, by leaving at once.
+ */
+async function* chargingFirstChange(
+  access: Access,
+  signal: AbortSignal,
+  watch: (signal: AbortSignal) => AsyncIterable<ViewChange>,
+): AsyncGenerator<ViewChange> {
+  const stop = new AbortController()
+  let unlisten: (() => void) | null = null
+  try {
+    for await (const change of watch(stop.signal)) {
+      if (unlisten === null) access.chargeListBytes(change.edits().length)
+      unlisten ??= onAbort(signal, () => stop.abort())
+      yield change
+      if (signal.aborted) return
+    }
+  } finally {
+    unlisten?.()
+  }
+}
+
+function prefixFor(access: Access, { name, index, prefix }: ListDefinition, input: unknown[]): readonly unknown[] {
   if (typeof prefix !== 'function') return prefix
-  const description = `the prefix of the list ${name}`
+  return callListFunction(access, { name, option: 'prefix', compute: prefix, input }, (values) => {
+    expectPrefix(index, values)
+    // An expression such as `caller.split('@').slice(1)` must not open the whole index to a caller without a tenant.
+    if (values.length === 0) throw invalidArgument('its result', values, 'a value; for all rows, write prefix: []')
+    return values
+  })
+}
+
+function boundsFor(
+  access: Access,
+  { name, index, bounds }: ListDefinition,
+  { prefix, input }: { prefix: readonly unknown[]; input: unknown[] },
+): Pick<AnyQuery, 'start' | 'end'> {
+  if (bounds === undefined) return {}
+  const call = { name, option: 'bounds', compute: bounds, input }
+  return callListFunction(access, call, (result) => queryBoundsOf(index, prefix, result))
+}
+
+/** Calls the app's `prefix` or `bounds`, and returns a copy of what `parse` makes of its result. */
+function callListFunction<T>(
+  { shared, caller }: Access,
+  { name, option, compute, input }: { name: string; option: string; compute: ListFunction; input: unknown[] },
+  parse: (result: unknown) => T,
+): T {
+  const description = `the ${option} of the list ${name}`
   const context = {
     get caller(): string {
       if (caller === null) throw new HoldfastError('UNAUTHENTICATED', `the list ${name} depends on its caller; log in`)
@@ -80,13 +157,9 @@ function prefixFor(
     },
   }
   try {
-    return callSynchronously(shared, description, () => {
-      const values = expectSynchronous('it', prefix(context, ...args))
-      expectPrefix(index, values)
-      // An expression such as `caller.split('@').slice(1)` must not open the whole index to a caller without a tenant.
-      if (values.length === 0) throw invalidArgument('its result', values, 'a value; for all rows, write prefix: []')
-      return cloneValue(values)
-    })
+    return callSynchronously(shared, description, () =>
+      cloneValue(parse(expectSynchronous('it', compute(context, ...input)))),
+    )
   } catch (error) {
     if (error instanceof RejectedError || (error instanceof HoldfastError && error.code === 'UNAUTHENTICATED'))
       throw error

@@ -1,14 +1,16 @@
 /**
- * The HTTP route of a *list* (an exposed part of an index). It returns one page, or streams it as server-sent events.
+ * The HTTP route of a *list* (an exposed part of an index). It returns one page, or streams the list's
+ * first pages as server-sent events.
  */
 import { valueToJson } from '../../../client/data/value-json.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
-import { viewPollerOf } from '../../runtime/host/app.js'
+import { END_CURSOR } from '../../runtime/storage/indexes/cursor.js'
 import { sendStream } from '../event-stream.js'
 import { parseArguments, wantsStream } from '../request.js'
 import type { Route, RouteContext } from '../route.js'
 import type { ListDefinition } from './definition.js'
-import { prepareList, splitListArguments } from './operations.js'
+import { expectCursorText, expectNoCursor, prepareList, splitListArguments } from './operations.js'
 
 export function listRoute(list: ListDefinition): Route {
   const { type } = list.definition
@@ -19,8 +21,8 @@ export function listRoute(list: ListDefinition): Route {
     permission: 'view',
     description: {
       operationId: `${type}.list.${list.name}`,
-      summary: `Query or watch a page of the list ${list.name}`,
-      parameters: ['cursor'],
+      summary: `Query a page of the list ${list.name}, or watch the list`,
+      parameters: ['cursor', 'through'],
       viewArguments: list.schemas,
       statuses: [200],
       stream: 'view',
@@ -30,23 +32,30 @@ export function listRoute(list: ListDefinition): Route {
 }
 
 async function serveList(context: RouteContext, list: ListDefinition): Promise<void> {
-  const { app, exchange, access, query } = context
+  const { exchange, access, query } = context
   await access.admit()
   // The cursor is in the parameter `cursor`, or in a `{ cursor }` at the end of `args`. A client that does not know how
   // many arguments the list takes cannot split that object off, so the server does.
-  const { args, cursor } = splitListArguments(list, parseArguments('args', query.get('args') ?? ''))
-  const { action, target, read } = await prepareList(context, list, { args, cursor: query.get('cursor') ?? cursor })
+  const sent = splitListArguments(list, parseArguments('args', query.get('args') ?? ''))
+  const cursor = query.get('cursor') ?? sent.cursor
+  const through = query.get('through') ?? undefined
+  const isStream = wantsStream(exchange.request)
+  expectCursorText('through', through)
+  if (isStream) expectNoCursor(cursor, 'to see more rows, pass the cursor of the last page that you want as through')
+  else if (through !== undefined)
+    throw invalidArgument('through', through, 'none without a stream; pass cursor instead')
+  const { actionOf, read, watch } = await prepareList(context, list, sent.args)
+  const action = actionOf(through)
   await access.authorize(action)
-  // A stream also reads first, so that an error gets its HTTP status.
-  const page = await read()
+  access.admitListPage(list.limit)
+  // A stream also reads first, so that an error, such as an invalid `through`, gets its HTTP status.
+  const page = await read(through === END_CURSOR ? null : (through ?? cursor))
   exchange.admit()
-  if (!wantsStream(exchange.request)) return exchange.sendJson(200, valueToJson(page))
-  const watcher = { caller: access.caller, visitor: access.visitor, signal: exchange.signal }
-  const updates = valuesOf(viewPollerOf(app).watch({ ...target, ...watcher }))
-  return sendStream(exchange, { updates, access, action })
+  if (!isStream) return exchange.sendJson(200, valueToJson(page))
+  return sendStream(exchange, { updates: valuesOf(watch({ through, signal: exchange.signal })), access, action })
 }
 
-/** A list has no revision, so its events are just counted. A stream that resumes starts with the current page. */
+/** A list has no revision, so its events are just counted. A stream that resumes starts with the current rows. */
 async function* valuesOf(changes: AsyncIterable<ViewChange>) {
   let update = { revision: 0, value: undefined as unknown }
   for await (const change of changes) {

@@ -94,12 +94,11 @@ export class SocketRequest {
   }
 
   /** Like `push`, for a body that is JSON text already. */
-  pushJson(json: string, isReset: boolean): void {
+  pushJson(json: string, isReset: boolean, sequence = 0): void {
     if (this.signal.aborted) return
     this.updates++
-    this.session.wire.sendJson(
-      `{"op":"update","n":${this.message.n},"body":${json}${isReset ? ',"isReset":true' : ''}}`,
-    )
+    const flags = `${isReset ? ',"isReset":true' : ''}${sequence > 0 ? `,"sequence":${sequence}` : ''}`
+    this.session.wire.sendJson(`{"op":"update","n":${this.message.n},"body":${json}${flags}}`)
   }
 
   setBody(body: unknown): void {

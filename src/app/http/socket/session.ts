@@ -220,12 +220,12 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 
   /**
-   * Handles a `set` message, which replaces the body of an open `input` request. The request holds that body without
-   * counting its memory, so it must be small.
+   * Handles a `set` message, which replaces the body of an open `input` request, or the extent of a watched list. The
+   * request holds that body without counting its memory, so it must be small.
    */
   #setBody({ n, body }: RequestMessage, length: number): void {
     const request = this.#requests.get(n)
-    if (request?.message.op !== 'input') return
+    if (request?.message.op !== 'input' && request?.message.op !== 'watchList') return
     if (length <= INPUT_LENGTH_MAX) request.setBody(body)
     else request.fail(new HoldfastError('TOO_LARGE', `the input has ${length} characters; expected at most 1 KiB`))
   }

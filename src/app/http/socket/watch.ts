@@ -13,19 +13,15 @@ import { toWireError } from './wire-error.js'
 /** A backlog may be this many times as long as the whole value. Beyond that, sending the value again is cheaper. */
 const BACKLOG_RATIO_MAX = 2
 
-/** Sends the changes of a view or list until the request ends. The server holds no value, and applies no edit. */
+/** Sends the changes of a view until the request ends. The server holds no value, and applies no edit. */
 export async function sendChanges(request: SocketRequest, target: WatchTarget): Promise<void> {
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0
   const options = { ...target, caller: access.caller, visitor: session.ticket.visitor, hasValue, signal }
   const sender = new EditSender(request, target.isLive)
-  // The first value of a list is read for this watcher alone, so it is charged for that read. Later reads are shared.
-  let isUnpaid = target.isList === true
   try {
     for await (const change of viewPollerOf(app).watch(options)) {
-      if (isUnpaid) access.chargeListBytes(change.edits().length)
-      isUnpaid = false
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       try {
@@ -50,11 +46,13 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
  * Collects edits while the socket is congested. Otherwise a client that needs long to receive a large value would always
  * be too far behind for the host's edits, and would get that value again and again.
  */
-class EditSender {
+export class EditSender {
   readonly #request: SocketRequest
   readonly #isLive: boolean
   #backlog = ''
   #isReset = false
+  /** The newest extent of a list that the backlog answers, or 0. */
+  #sequence = 0
   /** The length of the last whole value. */
   #valueLength = 0
 
@@ -71,7 +69,7 @@ class EditSender {
     return this.#isLive || this.#backlog.length > BACKLOG_RATIO_MAX * this.#valueLength
   }
 
-  add(change: ViewChange): void {
+  add(change: ViewChange, sequence = 0): void {
     const edits = change.edits()
     const isWaiting = this.#backlog !== ''
     if (change.isReplacement) this.#valueLength = edits.length
@@ -79,6 +77,7 @@ class EditSender {
     // A host that has started the view anew may have restored the live state from a checkpoint. The value can then be
     // older than the last one, which the client must be told. A durable view never goes back.
     this.#isReset ||= this.#isLive && change.isNewFeed
+    this.#sequence = sequence
     if (!this.#request.session.wire.isCongested) return this.#flush()
     this.#request.hold(this.#backlog.length)
     if (!isWaiting) this.#request.whenWritable(() => this.#flush())
@@ -91,7 +90,7 @@ class EditSender {
   }
 
   #flush(): void {
-    if (this.#backlog !== '') this.#request.pushJson(`[${this.#backlog}]`, this.#isReset)
+    if (this.#backlog !== '') this.#request.pushJson(`[${this.#backlog}]`, this.#isReset, this.#sequence)
     this.discardBacklog()
   }
 }

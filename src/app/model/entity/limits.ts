@@ -64,6 +64,10 @@ const defaults = {
    * It exceeds what one address may watch through four hosts, which is the default of `maxHosts`.
    */
   entityFeedsMax: 3_000,
+  /** Maximum number of rows of a watched list, however far it is loaded. */
+  listRowsMax: 10_000,
+  /** Like `listRowsMax`, for their encoded size. One more row must still fit into `rowBytesMax`. */
+  listBytesMax: 768 * KiB,
   /** Maximum number of long polls waiting on one host. */
   watchersMax: 100_000,
   /**

@@ -180,6 +180,14 @@ export interface LeasesRequest extends EntityAddress {
 }
 
 export const VIEW_CURSORS_MAX = 500
+/** The paging cursor of a list is a key of the store in base64, and none is longer than this. */
+export const LIST_CURSOR_LENGTH_MAX = 6_000
+
+/**
+ * Precedes the name of a feed in the cursor of a new watcher of a list, which has a value from an earlier watch. Like any
+ * new watcher it waits for a read of its own, but then gets only the difference.
+ */
+export const FORMER_FEED_PREFIX = 'former '
 
 /**
  * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. In a view
@@ -203,6 +211,8 @@ export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'calle
    * `id` only picks a host.
    */
   readonly isList?: true
+  /** For a list, the cursor of the last page that the watchers see. Without it, they see only the first. */
+  readonly through?: string | undefined
   /**
    * Set to ask only whether there is room for the watchers' feeds. The host creates them and replies at once, with an
    * update for each watcher that it refuses.
@@ -453,7 +463,7 @@ export function requestBytes(request: HostRequest): number {
   if (request.op === 'query') return viewBytes + 3 * (request.caller?.length ?? 0)
   return request.cursors.reduce(
     (sum, [caller, feed]) => sum + ITEM_BYTES + 3 * ((caller?.length ?? 0) + (feed?.length ?? 0)),
-    viewBytes,
+    viewBytes + 3 * (request.through?.length ?? 0),
   )
 }
 

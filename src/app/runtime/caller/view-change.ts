@@ -2,7 +2,7 @@ import { MissingEntityError, type Outcome, unwrapOutcome } from '../../model/ent
 import { applyEdit, reuseEqualParts } from '../../model/entity/patch/apply-edit.js'
 import { parseEdit, replacementText } from '../../model/entity/patch/edit-writer.js'
 import { decode } from '../../model/entity/values.js'
-import type { ViewStep } from '../base/messages.js'
+import type { ViewStep, ViewUpdate } from '../base/messages.js'
 
 /** The value of a view at one position. `notFound` stands in for it while the entity does not exist. */
 type ViewResult =
@@ -22,15 +22,23 @@ export class ViewChange {
   readonly isNewFeed: boolean
   /** Whether `edits()` starts by replacing the whole value. */
   readonly isReplacement: boolean
+  /** The feed that the steps come from, or null if they are a refusal. */
+  readonly feed: string | null
   readonly #steps: readonly ViewStep[]
   /** The result after each step, as far as a watcher has needed it. */
   readonly #results: ViewResult[] = []
   #edits: string | undefined
 
-  constructor(steps: readonly ViewStep[], isNewFeed: boolean) {
+  constructor({ feed, steps }: Pick<ViewUpdate, 'feed' | 'steps'>, isNewFeed: boolean) {
+    this.feed = feed
     this.#steps = steps
     this.isNewFeed = isNewFeed
     this.isReplacement = steps.some((step) => 'outcome' in step)
+  }
+
+  /** The position in the feed to which the steps lead. */
+  get position(): number {
+    return this.#steps.at(-1)!.position
   }
 
   /** Returns the edits as JSON, separated by commas. Throws the view's error if that is its newest result. */

@@ -13,6 +13,7 @@ import { encodeChecked } from '../../model/entity/values.js'
 import type { Visitor } from '../../model/entity/visitor.js'
 import {
   type EntityAddress,
+  FORMER_FEED_PREFIX,
   type Success,
   VIEW_CURSORS_MAX,
   type ViewCursor,
@@ -32,7 +33,7 @@ const UNKNOWN_FEED = 'unknown'
 const REFUSED_RETRY_MS = 1_000
 const DONE = { done: true, value: undefined } as const
 
-export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList'> {
+export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList' | 'through'> {
   readonly view: readonly [name: string, ...args: unknown[]]
   /** Whether `ViewPoller.admit` has accepted the watch. If its feed loses its room later, it waits instead of failing. */
   readonly isAdmitted?: boolean
@@ -48,6 +49,8 @@ export interface ViewWatchOptions extends WatchTarget {
   readonly timeoutMs?: number
   /** Whether the watcher shows a live value from an earlier watch. If so, it is told if the entity has been deleted. */
   readonly hasValue?: boolean
+  /** The last change from an earlier watch of the same list. The first change of this watch may then build on it. */
+  readonly follows?: ViewChange | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -63,13 +66,18 @@ interface Poll {
   open: number
 }
 
+function firstCursorOf({ caller, visitor, follows, hasValue, from = 0 }: ViewWatchOptions): ViewCursor {
+  if (follows !== undefined) return [caller, FORMER_FEED_PREFIX + follows.feed, follows.position, visitor ?? null]
+  return [caller, hasValue ? UNKNOWN_FEED : null, from, visitor ?? null]
+}
+
 function firstPollOf(deps: ViewPollerDeps, options: ViewWatchOptions) {
-  const { type, id, isLive, isList, caller } = options
+  const { type, id, isLive, isList, through } = options
   const [view, ...values] = options.view
   const args = encodeChecked('the arguments', values, deps.limits).slice()
-  const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...(isList && { isList }) }
-  const feed = options.hasValue ? UNKNOWN_FEED : null
-  const cursor: ViewCursor = [caller, feed, options.from ?? 0, options.visitor ?? null]
+  const list = isList && { isList, through }
+  const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...list }
+  const cursor = firstCursorOf(options)
   // A live view has no value until a caller is present in the entity, which may take any time.
   const timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
   return { target, cursor, timeoutMs }
@@ -95,10 +103,10 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   #reader: { resolve(result: IteratorResult<ViewChange>): void; reject(error: unknown): void } | null = null
 
   constructor(deps: ViewPollerDeps, options: ViewWatchOptions, onReady: (watch: ViewWatch) => void) {
-    const { type, id, isLive, isList, signal } = options
+    const { type, id, isLive, isList, through, signal } = options
     const { target, cursor, timeoutMs } = firstPollOf(deps, options)
     this.target = target
-    this.key = JSON.stringify([type, id, isLive, isList, viewKeyOf(this.target)])
+    this.key = JSON.stringify([type, id, isLive, isList, through, viewKeyOf(this.target)])
     this.cursor = cursor
     this.timeoutMs = timeoutMs
     this.isAdmitted = options.isAdmitted === true
@@ -179,7 +187,7 @@ export class ViewPoller {
     const reply = await awaitPoll(this.#deps, options.signal, request)
     if (reply?.type !== 'views') return
     // The only step of a refusal is an error, which this throws.
-    for (const { steps } of reply.updates) new ViewChange(steps, true).edits()
+    for (const update of reply.updates) new ViewChange(update, true).edits()
   }
 
   /** The poll is deferred, so that all watchers that have just got a value can join it. */
@@ -232,7 +240,7 @@ export class ViewPoller {
   #deliver(update: ViewUpdate, listed: readonly ViewWatch[]): void {
     const watches = update.cursors.map((at) => listed[at]!)
     const [, lastFeed] = watches[0]!.cursor
-    const change = new ViewChange(update.steps, update.feed !== lastFeed)
+    const change = new ViewChange(update, update.feed !== lastFeed)
     for (const watch of watches) {
       watch.poll = null
       // The host has no room for the feed. A new watcher gets that error, but one that was admitted keeps its

@@ -16,7 +16,7 @@ import {
   type HostRequest,
   type Job,
   requestBytes,
-  VIEW_CURSORS_MAX,
+  LIST_CURSOR_LENGTH_MAX, VIEW_CURSORS_MAX,
   type WorkerRequest,
 } from '../base/messages.js'
 
@@ -107,6 +107,8 @@ const hasFieldsOfRequest = byOp(
       args: isArguments,
       isLive: isFlag,
       isList: anyOf(exactly(undefined), exactly(true)),
+      through: (value: unknown) =>
+        value === undefined || (typeof value === 'string' && value.length <= LIST_CURSOR_LENGTH_MAX),
       isAdmission: anyOf(exactly(undefined), exactly(true)),
       cursors: (value: unknown) => isCursorList(value) && (value as unknown[]).length <= VIEW_CURSORS_MAX,
     },

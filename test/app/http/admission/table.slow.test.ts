@@ -81,6 +81,8 @@ const ALL = Object.keys(TRANSPORTS) as TransportName[]
 const COMMANDS: TransportName[] = ['a POST', "a socket's call"]
 const VIEWS = ALL.filter((name) => !COMMANDS.includes(name))
 const WATCHES = ALL.filter((name) => /stream|watch/.test(name))
+/** Each list counts as an entity of its own, and socket/growing-lists.slow.test.ts has the limit on its lengths. */
+const ENTITY_WATCHES = WATCHES.filter((name) => name in ENTITY_TRANSPORTS)
 const CONNECTIONS: TransportName[] = ALL.filter((name) => !/GET|POST/.test(name))
 const PARTS = { commands: ['write', 'edit'], views: ['row', 'mine', 'slow', 'large'] } as const
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
@@ -107,7 +109,6 @@ function exposeSheet(authorize: AccessRule = 'everybody') {
       limit: 20,
       authorize,
     }),
-    exposeList(Sheet, 'row', { name: 'mine', prefix: ({ caller }) => [caller], authorize }),
   ]
 }
 
@@ -161,7 +162,7 @@ const LIMITS: { limit: keyof ClientQuota; value: number; transports: TransportNa
   { limit: 'callsPerSecond', value: 2, transports: ALL, padding: 4_100 },
   { limit: 'connections', value: 2, transports: CONNECTIONS },
   { limit: 'watches', value: 2, transports: WATCHES },
-  { limit: 'feedsPerEntity', value: 2, transports: WATCHES },
+  { limit: 'feedsPerEntity', value: 2, transports: ENTITY_WATCHES },
   { limit: 'memoryMb', value: 2, transports: WATCHES, padding: 8_000 },
 ]
 
@@ -343,7 +344,7 @@ it.each([
   expect(refusal).toMatchObject({ status: 400, message: expect.stringContaining(id) })
 })
 
-it.each(WATCHES)('a view per caller in %s is a feed for each guest of an address', async (transport) => {
+it.each(ENTITY_WATCHES)('a view per caller in %s is a feed for each guest of an address', async (transport) => {
   const { visitor } = await startGateway({ clientLimits: { perAddress: { feedsPerEntity: 2 } } })
   const watch = (n: number) => TRANSPORTS[transport](visitor(`guest ${n}`), { type: 'sheet', id: 'a', name: 'mine' })
   expect((await firstRefusal(watch)).message).toContain('perAddress.feedsPerEntity')

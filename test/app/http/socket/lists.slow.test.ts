@@ -1,13 +1,14 @@
-// Watched lists on virtual time. The table in transports/lists.slow.test.ts has the guards.
+// Watched lists on virtual time. The table in transports/lists.slow.test.ts has the guards, and
+// growing-lists.slow.test.ts has the lists that load more rows.
 import { createElement } from 'react'
 import { renderToString } from 'react-dom/server'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { Auction, payment } from '../../../../docs/snippets/lists/auction.js'
 import config, { eraseUser, failedPayments } from '../../../../docs/snippets/lists/lists.js'
 import { EndingSoon, searchAll } from '../../../../docs/snippets/lists/page.js'
-import { type Exposure, exposeList } from '../../../../src/app/index.js'
+import { exposeList } from '../../../../src/app/index.js'
 import { EditWriter } from '../../../../src/app/model/entity/patch/edit-writer.js'
-import { WatchedPage } from '../../../../src/app/runtime/host/lists/watched-page.js'
+import { WatchedList } from '../../../../src/app/runtime/host/lists/watched-list.js'
 import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
 import type { Client } from '../../../../src/browser/index.js'
 import { errorOf, scenario, take, upTo } from '../../runtime/entities/fixtures.js'
@@ -40,13 +41,9 @@ class Site extends SocketWorld {
   }
 }
 
-function withSite(
-  body: (site: Site) => Promise<void>,
-  hosts = 1,
-  expose: readonly Exposure[] | undefined = config.expose,
-): Promise<void> {
+function withSite(body: (site: Site) => Promise<void>, hosts = 1): Promise<void> {
   return scenario({ modules: [Auction, payment], hosts }, async (fixture) => {
-    const site = new Site(fixture, { expose })
+    const site = new Site(fixture, { expose: config.expose })
     await site.startServer()
     await body(site)
     await site.close()
@@ -68,21 +65,6 @@ describe('a watched list', () => {
       for (const step of steps) await step().then(() => site.sleep(500))
       expect(seen).toEqual(['', 'lamp 0', 'vase 0,lamp 0', 'vase 0,lamp 5', 'lamp 5'])
     }))
-
-  it('is read less often if its page is large, and still ends with the last change', () =>
-    withSite(
-      async (site) => {
-        await Promise.all(upTo(400).map((n) => site.open(`acme:${n}`, '€'.repeat(200))))
-        const seen = site.watchEnding()
-        await site.sleep(2_000)
-        for (const cents of upTo(50)) await Promise.all([site.bid('acme:1', cents), site.sleep(200)])
-        await site.sleep(2_000)
-        expect(seen.length).toBeLessThan(25)
-        expect(seen.at(-1)).toContain(' 50')
-      },
-      1,
-      [exposeList(Auction, 'ending', { prefix: ['acme'], limit: 400, authorize: 'everybody' })],
-    ))
 
   it('starts with all acknowledged commands, although others watch an older page', () =>
     withSite(async (site) => {
@@ -137,14 +119,19 @@ describe('a watched list', () => {
       expect(seen.length - 1).toBeLessThanOrEqual((site.nowMs - startMs) / 200 + 1)
     }))
 
-  it('stays prompt while another caller watches many pages that change', () =>
+  it('stays prompt while another caller watches many lists that change', () =>
     withSite(async (site) => {
       const greedy = site.clientOf('evil:eve').lists('auction')
       let updates = 0
-      for (const n of upTo(60)) greedy.watch(['search', `${n}`], ({ rows }) => (updates += rows.length))
+      for (const n of upTo(60)) greedy.watch(['search', `${n + 10}`], ({ rows }) => (updates += rows.length))
       const seen = site.watchEnding()
       await site.sleep(2_000)
-      await site.open('evil:1', upTo(60).join(' '))
+      await site.open(
+        'evil:1',
+        upTo(60)
+          .map((n) => `${n + 10}`)
+          .join(' '),
+      )
       await site.open('acme:1', 'lamp')
       await site.sleep(300)
       expect(seen.at(-1)).toBe('lamp 0')
@@ -171,7 +158,7 @@ describe('a watched list', () => {
 
   it('is dropped by its host after the last viewer has left', () =>
     withSite(async (site) => {
-      const closed = vi.spyOn(WatchedPage.prototype, 'close').mockClear()
+      const closed = vi.spyOn(WatchedList.prototype, 'close').mockClear()
       const stop = site
         .clientOf('acme:ann')
         .lists('auction')
@@ -189,12 +176,21 @@ describe('the auction site of the guide', () => {
     withSite(async (site) => {
       await Promise.all(upTo(120).map((n) => site.open(`acme:${n}`, n > 110 ? 'Old vase' : 'Old Lamp')))
       await site.open('other:1', 'lamp')
-      const rows = await searchAll(site.clientOf('acme:ann'), 'LAMP')
+      const rows = await searchAll(site.clientOf('acme:ann'), 'LA')
       expect(rows.map(({ id }) => id)).toEqual(
         upTo(110)
           .map((n) => `acme:${n}`)
           .sort(),
       )
+    }))
+
+  it('lists the auctions that end within a week', () =>
+    withSite(async (site) => {
+      const auctions = site.clientOf('acme:ann').lists('auction')
+      await Promise.all([1, 6, 8].map((days) => site.open(`acme:${days}`, 'lamp', days * 24 * HOUR_MS)))
+      const [first] = (await auctions.query('ending')).rows
+      const { rows } = await auctions.query('week', first!.endsAt - 24 * HOUR_MS)
+      expect(rows.map(({ id }) => id)).toEqual(['acme:1', 'acme:6'])
     }))
 
   it('finds the failed payments of one tenant', () =>
@@ -238,6 +234,8 @@ describe('the auction site of the guide', () => {
       expect(await errorOf(auctions.query('byBidder'))).toContain('NOT_FOUND')
       // @ts-expect-error A word is a string.
       expect(await errorOf(auctions.query('search', 1))).toContain('INVALID_ARGUMENT')
+      // @ts-expect-error A search has a word.
+      expect(await errorOf(auctions.loadMore('search'))).toContain('FAILED_PRECONDITION')
     }))
 })
 
@@ -255,6 +253,16 @@ it.each<[string, () => unknown]>([
     'number of schemas',
     // @ts-expect-error
     () => exposeList(Auction, 'ending', { prefix: (_, tenant: string) => [tenant], authorize: 'everybody' }),
+  ],
+  [
+    'each parameter of bounds',
+    () =>
+      exposeList(Auction, 'ending', {
+        prefix: ['a', 'open'],
+        // @ts-expect-error
+        bounds: (_, end: number) => ({ end }),
+        authorize: 'everybody',
+      }),
   ],
   ['at most 500', () => exposeList(Auction, 'ending', { prefix: [], limit: 501, authorize: 'everybody' })],
 ])('refuses a list with the error "%s"', (message, define) => {

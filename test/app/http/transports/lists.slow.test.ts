@@ -67,6 +67,28 @@ const EXPOSED = [
     prefix: (_, tenant) => [tenant],
     authorize: ({ caller, input }) => (input as [string])[0] === tenantOf(caller ?? ''),
   }),
+  exposeList(Ticket, 'byRank', {
+    name: 'between',
+    schemas: [z.object({ start: z.int().optional(), end: z.int().optional() })],
+    prefix: ({ caller }) => [tenantOf(caller)],
+    bounds: (_, range) => range as { start?: number; end?: number },
+    authorize: 'everybody',
+  }),
+  exposeList(Ticket, 'byRank', {
+    name: 'tenants',
+    schemas: [z.string()],
+    prefix: [],
+    bounds: (_, text) => ({ startsWith: text }),
+    reverse: true,
+    limit: 4,
+    authorize: 'everybody',
+  }),
+  exposeList(Ticket, 'byRank', {
+    name: 'careless',
+    prefix: ['acme'],
+    bounds: ({ caller }) => ({ end: new Map([['boss', 3]]).get(caller)! }),
+    authorize: 'everybody',
+  }),
   exposeList(Legacy, 'byTag', { prefix: [], authorize: 'everybody' }),
 ]
 
@@ -135,8 +157,54 @@ const TRANSPORTS: Record<string, (query: Query) => Promise<unknown>> = {
 }
 const idsOf = ({ rows }: Page) => rows.map(({ id }) => id)
 
-describe.each(Object.entries(TRANSPORTS))('%s', (_, transport) => {
-  const read = (query: Partial<Query>) => transport({ user: 'ann@acme', name: 'own', ...query }) as Promise<Page>
+const FOREIGN_CURSORS = [
+  ['own', 'eve@able'],
+  ['last', 'eve@acme2'],
+]
+const readWith = (transport: string, query: Partial<Query>) =>
+  TRANSPORTS[transport]!({ user: 'ann@acme', name: 'own', ...query }) as Promise<Page>
+
+describe.each(Object.keys(TRANSPORTS))('%s', (transport) => {
+  const read = (query: Partial<Query>) => readWith(transport, query)
+
+  it('passes the arguments to prefix and authorize', async () => {
+    expect((await read({ name: 'chosen', args: ['acme'] })).rows).toHaveLength(3)
+  })
+
+  it.each<[string, unknown, string[]]>([
+    ['between', { start: 2 }, ['acme-2', 'acme-3']],
+    ['between', { end: 2 }, ['acme-1']],
+    ['between', { start: 2, end: 3 }, ['acme-2']],
+    ['between', { start: 3, end: 1 }, []],
+    ['between', { start: -9, end: 99 }, ['acme-1', 'acme-2', 'acme-3']],
+    ['tenants', 'ab', ['able-3', 'able-2', 'able-1']],
+    ['tenants', 'acme', ['acme2-3', 'acme2-2', 'acme2-1', 'acme%00-3']],
+    ['tenants', 'acmf', []],
+  ])('bounds the list %s by %j', async (name, argument, expected) => {
+    expect(idsOf(await read({ name, args: [argument] }))).toEqual(expected)
+  })
+
+  it.each<[string, Partial<Query>, string]>([
+    ['an index that is not exposed', { name: 'byRank' }, 'NOT_FOUND'],
+    ['an anonymous caller', { user: '' }, 'UNAUTHENTICATED'],
+    ['a caller whose tenant is undefined', { user: 'eve' }, 'COMMAND_FAILED'],
+    ['a caller whose prefix is empty', { user: 'eve', name: 'sliced' }, 'COMMAND_FAILED'],
+    ['a caller whose bound is undefined', { name: 'careless' }, 'COMMAND_FAILED'],
+    ['a made-up cursor', { page: { cursor: 'AAAA' } }, 'INVALID_ARGUMENT'],
+    ['a long cursor', { page: { cursor: 'A'.repeat(9_000) } }, 'TOO_LARGE'],
+    ["the client's own prefix", { page: { prefix: [] } }, 'INVALID_ARGUMENT'],
+    ["the client's own bounds", { page: { start: [] } }, 'INVALID_ARGUMENT'],
+    ["the client's own limit", { page: { limit: 500 } }, 'INVALID_ARGUMENT'],
+    ['an argument without a schema', { args: ['able'] }, 'INVALID_ARGUMENT'],
+    ['a missing argument', { name: 'chosen' }, 'INVALID_ARGUMENT'],
+    ['an argument that authorize denies', { name: 'chosen', args: ['able'] }, 'PERMISSION_DENIED'],
+  ])('refuses %s', async (_what, query, code) => {
+    await expect(read(query)).rejects.toMatchObject({ code })
+  })
+})
+
+describe.each(['a GET', "a socket's query"])('%s', (transport) => {
+  const read = (query: Partial<Query>) => readWith(transport, query)
 
   it.each([
     ['own', ['acme-1', 'acme-2'], ['acme-3']],
@@ -147,32 +215,57 @@ describe.each(Object.entries(TRANSPORTS))('%s', (_, transport) => {
     expect([idsOf(first), idsOf(second), second.cursor]).toEqual([...expected, null])
   })
 
-  it('passes the arguments to prefix and authorize', async () => {
-    expect((await read({ name: 'chosen', args: ['acme'] })).rows).toHaveLength(3)
-  })
-
-  it.each([
-    ['own', 'eve@able'],
-    ['last', 'eve@acme2'],
-  ])('refuses the cursor that the list %s gave to %s', async (name, user) => {
+  it.each(FOREIGN_CURSORS)('refuses the cursor that the list %s gave to %s', async (name, user) => {
     const { cursor } = await read({ name, user })
     await expect(read({ name, page: { cursor } })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
+})
 
-  it.each<[string, Partial<Query>, string]>([
-    ['an index that is not exposed', { name: 'byRank' }, 'NOT_FOUND'],
-    ['an anonymous caller', { user: '' }, 'UNAUTHENTICATED'],
-    ['a caller whose tenant is undefined', { user: 'eve' }, 'COMMAND_FAILED'],
-    ['a caller whose prefix is empty', { user: 'eve', name: 'sliced' }, 'COMMAND_FAILED'],
-    ['a made-up cursor', { page: { cursor: 'AAAA' } }, 'INVALID_ARGUMENT'],
-    ['a long cursor', { page: { cursor: 'A'.repeat(9_000) } }, 'TOO_LARGE'],
-    ["the client's own prefix", { page: { prefix: [] } }, 'INVALID_ARGUMENT'],
-    ["the client's own limit", { page: { limit: 500 } }, 'INVALID_ARGUMENT'],
-    ['an argument without a schema', { args: ['able'] }, 'INVALID_ARGUMENT'],
-    ['a missing argument', { name: 'chosen' }, 'INVALID_ARGUMENT'],
-    ['an argument that authorize denies', { name: 'chosen', args: ['able'] }, 'PERMISSION_DENIED'],
-  ])('refuses %s', async (_what, query, code) => {
-    await expect(read(query)).rejects.toMatchObject({ code })
+it.each([
+  ['an event stream', 'as through'],
+  ["a socket's watch", 'call loadMore'],
+])('%s refuses to start at a cursor, and says what to do', async (transport, advice) => {
+  const { cursor } = await readWith('a GET', {})
+  await expect(readWith(transport, { page: { cursor } })).rejects.toMatchObject({
+    message: expect.stringContaining(advice),
+  })
+})
+
+describe('the parameter through', () => {
+  it('makes a stream keep its end while rows come and go', async () => {
+    const query = { user: 'ann@grown', name: 'last' }
+    const file = (rank: number, tenant = 'grown') => app.entity(Ticket, `grown-${rank}`).file(tenant, rank)
+    await Promise.all(upTo(6).map((rank) => file(rank)))
+    const first = await readWith('a GET', query)
+    const second = await readWith('a GET', { ...query, page: { cursor: first.cursor } })
+    const events = eventsOf(await get({ ...query, page: { through: second.cursor } }, STREAM))
+    const nextRanks = async () =>
+      idsOf((await events.next()).value as Page)
+        .join('')
+        .replaceAll('grown-', '')
+    expect(await nextRanks()).toBe('6543')
+    await file(7)
+    expect(await nextRanks()).toBe('76543')
+    await file(5, 'moved')
+    expect(await nextRanks()).toBe('7643')
+    await events.return(undefined)
+  })
+
+  it('makes a stream show all pages if it is "end"', async () => {
+    expect(await readWith('an event stream', { page: { through: 'end' } })).toMatchObject({
+      rows: { length: 3 },
+      cursor: null,
+    })
+  })
+
+  it.each(FOREIGN_CURSORS)('cannot be the cursor that the list %s gave to %s', async (name, user) => {
+    const { cursor } = await readWith('a GET', { name, user })
+    const refused = get({ user: 'ann@acme', name, page: { through: cursor } }, STREAM)
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
+  it('is refused without a stream', async () => {
+    await expect(readWith('a GET', { page: { through: 'end' } })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })
 

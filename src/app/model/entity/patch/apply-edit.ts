@@ -4,7 +4,7 @@
  *
  * - Anything but an array is the new value.
  * - `['=', array]` is a new value that is an array.
- * - `[position, edit, …]` edits some parts.
+ * - `[position, edit, …]` edits some parts, and `[]` none.
  * - `['r', pieces, position, edit, …]` first rearranges the parts. `pieces` says how to build the new sequence. A pair
  *   of numbers (position and count) copies old parts. An array inserts new parts, which are `[key, value]` for a map or
  *   object. For example, the pieces `[1, 2, ['x']]` turn `['a', 'b', 'c']` into `['b', 'c', 'x']`.
@@ -23,6 +23,7 @@ interface Contents {
 /** Returns the value after an edit. The old value is not modified, and unchanged parts are shared with it. */
 export function applyEdit(value: unknown, edit: unknown): unknown {
   if (!Array.isArray(edit)) return reuseEqualParts(value, edit)
+  if (edit.length === 0) return value
   const [tag] = edit
   if (tag === '=') return reuseEqualParts(value, edit[1])
   if (tag === 's') return applySplices(value as Units, edit)

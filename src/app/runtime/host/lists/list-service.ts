@@ -3,27 +3,33 @@ import { coalesced } from '../../base/timing.js'
 import { viewKeyOf } from '../../base/view-key.js'
 import type { HostServices } from '../../owner/services.js'
 import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
-import { currentIndexVersion, readIndexPage, type StoredIndex } from '../../storage/indexes/read.js'
+import { currentIndexVersion, expectReady, type StoredIndex } from '../../storage/indexes/read.js'
 import { RefreshQueue } from './refresh-queue.js'
-import { WatchedPage } from './watched-page.js'
+import { WatchedList } from './watched-list.js'
 
-/** The fixed memory that is charged for a page and its watch of the store, even if the page has no rows. */
-const PAGE_BYTES = 8 * 1024
+/** The fixed memory that is charged for a list and its watch of the store, even if the list has no rows. */
+const LIST_BYTES = 8 * 1024
 const STOPPING = unavailable('the host is stopping')
 
+interface ChargedList {
+  readonly list: WatchedList
+  readonly payers: readonly Payer[]
+  /** Its memory, apart from that of its feeds. */
+  readonly bytes: number
+}
+
 /**
- * Serves the watches of lists on one host (decision 0139). A *list* is the part of an index that browsers may query,
- * and a *page* is the result of one query. Watchers send long polls, and all who have the same query share one
- * `WatchedPage`.
+ * Serves the watches of lists on one host (decisions 0139 and 0195). A *list* is the part of an index that browsers may
+ * query. Watchers send long polls, and all who have the same query share one `WatchedList`.
  *
- * A page is sent as a *feed*: a named series of values, in which each watcher has a position, its *cursor*. A page
- * counts toward the host's memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and
- * for a browser also its user and network.
+ * A list is sent as *feeds*: named series of values, in which each watcher has a position, its *cursor*. A list counts
+ * toward the host's memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and for a
+ * browser also its user and network.
  */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }
   readonly #queue: RefreshQueue
-  readonly #pages = new Map<string, { readonly page: WatchedPage; readonly payers: readonly Payer[] }>()
+  readonly #lists = new Map<string, ChargedList>()
   /** The polls that have not been answered yet. */
   readonly #responders = new Set<Respond>()
   /** How many feed names have been given out. It makes each name unique. */
@@ -37,7 +43,7 @@ export class ListService {
 
   serve(request: WatchRequest, respond: Respond): void {
     const { load, ports } = this.#host
-    // A page is one feed, so only one cursor matters. It also identifies the watcher, and thus the payers.
+    // A cursor identifies its watcher, and thus the payers of a new list.
     const [first] = request.cursors
     if (first === undefined) return respond({ type: 'views', updates: [] })
     if (this.#isClosed) return respond(STOPPING)
@@ -54,44 +60,43 @@ export class ListService {
     load.watchers++
     load.bytes += bytes
     const key = `${request.type} ${viewKeyOf(request)}`
-    const page = this.#pages.get(key)?.page ?? this.#addPage(key, request, payersOf(first))
-    page.poll(request, respondOnce)
+    const list = this.#lists.get(key)?.list ?? this.#addList(key, request, payersOf(first))
+    list.poll(request, respondOnce)
   }
 
   /**
-   * Drops the pages that nobody watches, and charges the others again. Call it after each `MemoryManager.sweep`, which
+   * Drops the lists that nobody watches, and charges the others again. Call it after each `MemoryManager.sweep`, which
    * resets the budget for feeds to zero.
    */
   sweep(): void {
     const nowMs = this.#host.ports.clock.monotonicMs()
-    // The sweep of the watchers needs a counter for the bytes that they keep. The total is not used here.
-    const retained = { bytes: 0 }
-    for (const [key, { page, payers }] of this.#pages) {
-      page.watchers.sweep(nowMs, retained)
-      if (page.watchers.isWatched) {
-        this.#host.memory.feeds.charge(payers, PAGE_BYTES)
+    for (const [key, { list, payers, bytes }] of this.#lists) {
+      list.sweep(nowMs)
+      if (list.watchers.isWatched) {
+        this.#host.memory.feeds.charge(payers, bytes)
         continue
       }
-      page.close()
-      this.#queue.delete(page)
-      this.#pages.delete(key)
+      list.close()
+      this.#queue.delete(list)
+      this.#lists.delete(key)
     }
-    if (this.#pages.size > 0) void this.#checkIndexes()
+    if (this.#lists.size > 0) void this.#checkIndexes()
   }
 
   close(): void {
     this.#isClosed = true
     this.#queue.close()
-    for (const { page } of this.#pages.values()) page.close()
+    for (const { list } of this.#lists.values()) list.close()
     for (const respond of this.#responders) respond(STOPPING)
   }
 
-  #addPage(key: string, request: WatchRequest, payers: readonly Payer[]): WatchedPage {
+  #addList(key: string, request: WatchRequest, payers: readonly Payer[]): WatchedList {
     const services = { host: this.#host, newFeedName: () => this.#newFeedName() }
-    const page: WatchedPage = new WatchedPage(services, request, () => this.#queue.add(page))
-    this.#pages.set(key, { page, payers })
-    this.#host.memory.feeds.charge(payers, PAGE_BYTES)
-    return page
+    const list: WatchedList = new WatchedList(services, request, () => this.#queue.add(list))
+    const bytes = LIST_BYTES + request.args.length
+    this.#lists.set(key, { list, payers, bytes })
+    this.#host.memory.feeds.charge(payers, bytes)
+    return list
   }
 
   #newFeedName(): string {
@@ -100,17 +105,17 @@ export class ListService {
   }
 
   /**
-   * Makes a page read again if its index has become unreadable. A page watches only its own entries, and these need not
-   * change when the index is replaced or becomes incomplete. Each index is tested once for all its pages.
+   * Makes a list read again if its index has become unreadable. A list watches only its own entries, and these need not
+   * change when the index is replaced or becomes incomplete. Each index is tested once for all its lists.
    */
   readonly #checkIndexes = coalesced(async () => {
     const results = new Map<string, Promise<boolean>>()
-    const checks = [...this.#pages.values()].map(async ({ page }) => {
-      const stored = page.index
+    const checks = [...this.#lists.values()].map(async ({ list }) => {
+      const stored = list.index
       if (stored === null) return
       const key = `${stored.type} ${stored.index.id}`
       if (!results.has(key)) results.set(key, this.#isReadable(stored))
-      if (!(await results.get(key))) page.invalidate()
+      if (!(await results.get(key))) list.invalidate()
     })
     await Promise.all(checks)
   })
@@ -118,10 +123,10 @@ export class ListService {
   async #isReadable(stored: StoredIndex): Promise<boolean> {
     const { db } = this.#host.ports
     try {
-      await readIndexPage(db, stored, { limit: 1 }, await currentIndexVersion(db, stored))
+      await expectReady(db, stored, await currentIndexVersion(db, stored))
       return true
     } catch {
-      // Each page finds the cause in its own read, and reports it.
+      // Each list finds the cause in its own read, and reports it.
       return false
     }
   }

@@ -89,6 +89,11 @@ export class ViewFeed {
     return this.#pending.length === 0 && 'failed' in this.#outcome
   }
 
+  /** The newest published result. */
+  get outcome(): Outcome {
+    return this.#outcome
+  }
+
   /** The position of the newest published change, or -1. */
   get position(): number {
     return this.#steps.at(-1)?.position ?? this.#basePosition

@@ -35,7 +35,7 @@ export interface PollRules {
   firstSteps(feed: ViewFeed, cursor: ViewCursor): ViewStep[]
 }
 
-/** An entity, or a page of a list, which is watched like one. */
+/** An entity, or a list, which is watched like one. */
 interface WatchedEntity {
   readonly key: EntityKey
   readonly shard: FeedServices & Pick<ShardServices, 'confirmOwnership'>

@@ -10,6 +10,9 @@ import type { RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
 import { entrySpan } from '../../../model/entity/indexes/rows.js'
 import { hash, type ShardKey } from '../../../model/entity/rows.js'
 
+/** Stands in for the cursor of a list's last page, which is null, where a watcher says how far it has loaded the list. */
+export const END_CURSOR = 'end'
+
 export class IndexCursors {
   readonly #storedPrefix: string
   readonly #cursorPrefix: string
@@ -36,6 +39,17 @@ export class IndexCursors {
     const whole = { start: this.#toCursorKey(span.start), end: this.#toCursorKey(span.end) }
     const { start, end } = spanAfterCursor(whole, cursor, reverse)
     return { start: this.#toStoredKey(start), end: this.#toStoredKey(end ?? whole.end) }
+  }
+
+  /**
+   * Returns the last key of a span that precedes a cursor, or a key that none of the span follows for `END_CURSOR`.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the cursor belongs to another query or index.
+   */
+  lastKeyOf(span: BoundedSpan, cursor: string, reverse: boolean): Key {
+    if (cursor === END_CURSOR) return reverse ? span.start : span.end
+    const { start, end } = this.unread(span, { cursor, reverse })
+    return reverse ? end : (start.slice(0, -1) as Key)
   }
 
   #toCursorKey(key: Key): Key {

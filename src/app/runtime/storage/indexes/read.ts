@@ -5,7 +5,6 @@
  * counts the readiness rows at the same version at which it reads the entries. So a page never comes from a partly
  * filled index. Concurrent reads share that count, and the request for their version.
  */
-import { decodeKey } from '../../../../client/data/keys.js'
 import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
 import { storedSpan } from '../../../../client/scans/spans.js'
 import type { RowPage } from '../../../../client/tables/types.js'
@@ -82,16 +81,6 @@ export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredE
   return sharedReadsOf(db).currentVersion(`${app}/${type}/${shards}`, () => latestVersionOf(db, { start, end }))
 }
 
-/** Returns the spans on which the result of a query depends. */
-export function indexSpans(stored: IndexLocation, query: AnyQuery) {
-  const { app, type, index } = stored
-  const { start, end } = spanOf(stored, query)
-  return {
-    entries: { start: decodeKey(start), end: decodeKey(end) },
-    readiness: { prefix: indexKeys.readiness({ app, type }, index.id) },
-  }
-}
-
 /** @throws IndexNotReadyError if the index was incomplete at this version. */
 export async function readIndexPage(
   db: Holdfast,
@@ -111,7 +100,8 @@ export async function countIndex(db: Holdfast, stored: IndexLocation, query: Any
   return countAtVersion(db, entries, at)
 }
 
-function spanOf({ app, type, index }: IndexLocation, query: AnyQuery) {
+/** Returns the stored keys within the bounds of a query. */
+export function spanOf({ app, type, index }: IndexLocation, query: AnyQuery) {
   return querySpan(query, (values) =>
     entrySpan({ app, type }, index.id, keyValues(index.on, values, { isPrefix: true })),
   )
@@ -139,7 +129,8 @@ async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at
   return { rows, cursor: null }
 }
 
-async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Promise<void> {
+/** @throws IndexNotReadyError if the index was incomplete at this version. */
+export async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Promise<void> {
   const { app, type, index, shards } = stored
   const count = () => countAtVersion(db, storedSpan({ prefix: indexKeys.readiness({ app, type }, index.id) }), at)
   const readyShards = await sharedReadsOf(db).readyShards(`${app}/${type}/${index.id}`, at, count)
