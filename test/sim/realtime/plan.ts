@@ -25,6 +25,7 @@ export function randomRealtimePlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('realtime plan')
   const base = randomEntityPlan(seed)
   const limits = Object.fromEntries(Object.entries(base.limits).filter(([name]) => SMALL_LIMITS.includes(name)))
+  if (random.fork('lists').chance(0.3)) limits.listRowsMax = 7
   const store = randomStorePlan(random.fork('store'), isGentle(seed) ? 18_000 : 10_000)
   const plan = { ...base, store, limits, hosts: random.pick([1, 2, 2]), shards: random.pick([1, 2]), isLong: false }
   if (!isGentle(seed)) return { ...plan, faultGapMs: random.pick([1_500, 4_000]) }

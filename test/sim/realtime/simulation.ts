@@ -8,6 +8,7 @@ import { Audience } from './audience.js'
 import { CoinWorkload } from './coins.js'
 import { CommandWorkload } from './commands.js'
 import { injectServerFaults, runEpisodes, runLastEpisode } from './faults.js'
+import { ListWorkload } from './lists.js'
 import { OutputWorkload } from './output.js'
 import { isGentle, randomRealtimePlan } from './plan.js'
 import { PresenceWorkload } from './presence.js'
@@ -48,6 +49,7 @@ class Simulation {
       new PresenceWorkload(world, isGentle),
       new OutputWorkload(world),
       new CoinWorkload(world),
+      new ListWorkload(world),
     ]
     this.#servers = new Servers(world, this.#workloads)
     this.#audience = new Audience(world, this.#servers, this.#workloads, { checksHealth: isGentle })

@@ -15,8 +15,9 @@ import {
   type Envelope,
   type HostRequest,
   type Job,
+  LIST_CURSOR_LENGTH_MAX,
   requestBytes,
-  LIST_CURSOR_LENGTH_MAX, VIEW_CURSORS_MAX,
+  VIEW_CURSORS_MAX,
   type WorkerRequest,
 } from '../base/messages.js'
 
