@@ -7,6 +7,7 @@ import { toMermaid } from '../../src/app/model/workflow/graphs/diagram.js'
 import { journalToJson } from '../../src/app/model/workflow/rows/journal-file.js'
 import { describeLargeValue, isLargeValue } from '../../src/app/model/workflow/rows/large-values.js'
 import { isFinished } from '../../src/app/model/workflow/state/run.js'
+import { DISCARD_REASONS } from '../../src/app/model/workflow/state/unread-signals.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
@@ -293,6 +294,7 @@ function formatRun({
   waitingFor,
   round,
   unreadSignals = [],
+  discardedSignals,
   published = {},
   warnings = [],
   labels,
@@ -327,7 +329,7 @@ function formatRun({
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   if (round) values.push(`times continued as new: ${round}`)
   for (const [name, value] of Object.entries(published)) values.push(`published ${name}: ${formatValue(value)}`)
-  values.push(...formatSignals(unreadSignals, isFinished(status) ? 'discarded' : 'unread'))
+  values.push(...formatUnreadSignals(unreadSignals, isFinished(status)), ...formatDiscardedSignals(discardedSignals))
   const own = nodes.find(({ type }) => type === 'function')
   // The failure is printed in full below the steps.
   if (own?.error && own.error !== own.failure?.message && !isFinished(status))
@@ -356,13 +358,20 @@ function recentSteps([, ...steps]: RunGraph['nodes']): RunGraph['nodes'] {
   return steps.filter((step, index) => isOpen(step) || index >= steps.length - FINISHED_STEPS_SHOWN)
 }
 
-function formatSignals(signals: NonNullable<RunGraph['unreadSignals']>, state: string): string[] {
-  const shown = signals
-    .slice(0, SIGNALS_SHOWN)
-    .map(({ name, value }) => `${state} signal: ${name} ${formatValue(value ?? null)}`)
-  return signals.length > shown.length
-    ? [...shown, `and ${signals.length - shown.length} more ${state} signals`]
-    : shown
+function formatUnreadSignals(signals: NonNullable<RunGraph['unreadSignals']>, hasEnded: boolean): string[] {
+  const shown = signals.slice(0, SIGNALS_SHOWN).map(({ name, value, awaitsSuccessor }) => {
+    const fate = awaitsSuccessor ? ' (waits for the next run)' : hasEnded ? ' (discarded)' : ''
+    return `unread signal${fate}: ${name} ${formatValue(value ?? null)}`
+  })
+  return signals.length > shown.length ? [...shown, `and ${signals.length - shown.length} more unread signals`] : shown
+}
+
+function formatDiscardedSignals({ total, last }: RunGraph['discardedSignals'] = { total: 0, last: [] }): string[] {
+  const shown = last.slice(-SIGNALS_SHOWN).map(({ name, value, isTruncated, reason }) => {
+    const data = isTruncated ? '(too large to keep)' : formatValue(value ?? null)
+    return `discarded signal (${DISCARD_REASONS[reason]}): ${name} ${data}`
+  })
+  return total > shown.length ? [...shown, `and ${total - shown.length} earlier discarded signals`] : shown
 }
 
 /** Lists the child runs that matter most for each step. The history has all of them. */

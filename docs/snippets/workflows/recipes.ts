@@ -1,4 +1,4 @@
-/** The code of docs/guides/workflow-recipes.md. Its tests are in test/app/runtime/workflows/temporal. */
+/** The code of docs/guides/workflow-recipes.md. Its tests are in test/app/runtime/workflows: temporal and endings. */
 import { type App, RejectedError, RetryAfter, workflow } from 'holdfast/app'
 
 /** Stands for other systems. Tests replace its method. */
@@ -28,10 +28,11 @@ export const subscription = workflow('subscription', async (ctx, customer: strin
 export const auction = workflow('auction', async (ctx, firstEnd: Date) => {
   let end: Date | undefined = firstEnd
   while (end !== undefined) {
+    if (ctx.shouldContinueAsNew) return ctx.continueAsNew(end)
     ctx.publish('end', end)
     end = await ctx.waitForSignal<Date>('move', { timeout: end })
   }
-  await ctx.step('close', () => api.post('close'))
+  return ctx.step('close', () => api.post('close'))
 })
 
 export const packing = workflow('packing', async (ctx) => {
@@ -78,7 +79,7 @@ export const payment = workflow('payment', async (ctx) => {
 export const licences = workflow('licences', async (ctx, initiallyFree: number) => {
   let free = initiallyFree
   let isBusy = false
-  ctx.onUpdate('assign', async (user: string) => {
+  const removeHandler = ctx.onUpdate('assign', async (user: string) => {
     await ctx.condition(() => !isBusy)
     isBusy = true
     try {
@@ -89,7 +90,9 @@ export const licences = workflow('licences', async (ctx, initiallyFree: number) 
       isBusy = false
     }
   })
-  await ctx.condition(() => ctx.shouldContinueAsNew && ctx.allHandlersFinished)
+  await ctx.condition(() => ctx.shouldContinueAsNew)
+  removeHandler()
+  await ctx.condition(() => ctx.allHandlersFinished)
   return ctx.continueAsNew(free)
 })
 
@@ -112,4 +115,18 @@ export const mailbox = workflow('mailbox', async (ctx) => {
 
 export async function enqueue(app: App, user: string, text: string): Promise<void> {
   await app.start(mailbox, undefined, { id: user, signal: { name: 'message', data: text } })
+}
+
+export const digest = workflow('digest', async (ctx, user: string) => {
+  const texts: string[] = []
+  while (texts.length < 100) {
+    const text = await ctx.waitForSignal<string>('event', { timeout: '1m' })
+    if (text === undefined) break
+    texts.push(text)
+  }
+  await ctx.step('send', () => api.post(`mail ${user} ${texts.join()}`))
+})
+
+export async function notify(app: App, user: string, text: string): Promise<void> {
+  await app.start(digest, user, { id: user, reuseId: 'ifEnded', signal: { name: 'event', data: text } })
 }

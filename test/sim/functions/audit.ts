@@ -144,7 +144,8 @@ export class Audit {
     const isStopped = round === lastRound && status !== 'completed'
     for (const step of work.filter(({ request }) => takesItem(request))) {
       const held = this.#holdings.get(itemOf(step.request)) ?? 0
-      const allowed = !isStopped ? holdingsAfter(step) : status === 'terminated' ? [0, 1] : [0]
+      const isUndone = isStopped || step.scope.isUndone
+      const allowed = !isUndone ? holdingsAfter(step) : isStopped && status === 'terminated' ? [0, 1] : [0]
       if (!allowed.includes(held))
         yield `the item of the ${step.request.type} ${step.request.site} is held ${held} times`
     }
@@ -152,10 +153,10 @@ export class Audit {
 }
 
 /** How often a step of a round that has ended by itself may hold its item. Steps that nobody awaits run too. */
-function holdingsAfter({ request, outcome, scope }: AskedWork): number[] {
+function holdingsAfter({ request, outcome }: AskedWork): number[] {
   const rejection = outcome?.error ?? outcome?.cancelled
   if (rejection !== undefined) return rejection.mayHaveBeenApplied && request.type !== 'transaction' ? [0, 1] : [0]
-  if (outcome === undefined && (request.isImpatient || scope.hasLost)) return [0, 1]
+  if (outcome === undefined && request.isImpatient) return [0, 1]
   if (outcome !== undefined || request.declines === 'never') return [1]
   return request.declines === 'once' ? [0, 1] : [0]
 }

@@ -16,6 +16,8 @@ export interface RunFacts {
 
 export interface Scope {
   readonly hasLost: boolean
+  /** Whether a branch around it has lost, even one beyond a `ctx.nonCancellable`. Its steps are then compensated. */
+  readonly isUndone: boolean
   /** Whether it is inside `ctx.nonCancellable`. */
   readonly isShielded: boolean
 }

@@ -10,15 +10,23 @@ import { UPDATE } from './programs.js'
 /** The steps that are named after what they call. */
 const NAMES: Partial<Record<Request['type'], string>> = { task: 'charge', command: 'stock.take', child: 'child' }
 
+interface Placement {
+  readonly isShielded: boolean
+  readonly outer?: PlainSteps
+  readonly isBranch?: boolean
+}
+
 export class PlainSteps implements Steps, Scope {
   readonly runId: string
   readonly isShielded: boolean
   readonly #call: PlainCall
-  /** The scope around a branch of a race. */
+  /** The scope around a branch of a race, or around a call of `nonCancellable`. */
   readonly #outer: PlainSteps | undefined
+  readonly #isBranch: boolean
   #isLoser = false
 
-  constructor(call: PlainCall, { isShielded, outer }: { isShielded: boolean; outer?: PlainSteps }) {
+  constructor(call: PlainCall, { isShielded, outer, isBranch = false }: Placement) {
+    this.#isBranch = isBranch
     this.runId = call.runId
     this.isShielded = isShielded
     this.#call = call
@@ -26,7 +34,11 @@ export class PlainSteps implements Steps, Scope {
   }
 
   get hasLost(): boolean {
-    return this.#isLoser || this.#outer?.hasLost === true
+    return this.#isLoser || (this.#isBranch && this.#outer?.hasLost === true)
+  }
+
+  get isUndone(): boolean {
+    return this.#isLoser || this.#outer?.isUndone === true
   }
 
   nowMs(): number {
@@ -70,7 +82,9 @@ export class PlainSteps implements Steps, Scope {
 
   /** A program sees in which order its branches continue, so this must take as many microtasks as `ctx.race`. */
   async race(blocks: readonly Block[]): Promise<number> {
-    const branches = blocks.map(() => new PlainSteps(this.#call, { isShielded: this.isShielded, outer: this }))
+    const branches = blocks.map(
+      () => new PlainSteps(this.#call, { isShielded: this.isShielded, outer: this, isBranch: true }),
+    )
     const results = blocks.map(async (block, at) => await block(branches[at]!))
     const first = await Promise.race(results.map((result, at) => Promise.allSettled([result]).then(() => at)))
     for (const loser of branches.toSpliced(first, 1)) {
@@ -82,7 +96,7 @@ export class PlainSteps implements Steps, Scope {
 
   /** Like `race`, this takes as many microtasks as its counterpart. */
   nonCancellable(block: Block): Promise<number> {
-    const run = async () => await block(new PlainSteps(this.#call, { isShielded: true }))
+    const run = async () => await block(new PlainSteps(this.#call, { isShielded: true, outer: this }))
     this.#call.runningCleanups++
     return run().finally(() => this.#call.runningCleanups--)
   }

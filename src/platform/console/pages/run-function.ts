@@ -1,7 +1,8 @@
-/** The parts of a run's page that only a workflow function has. */
+/** The parts of a run's page that only a workflow function has, and the lists of signals, which a graph can have too. */
 import { randomUUID } from 'node:crypto'
 import type { GraphNode, RunGraph } from '../../../app/model/workflow/api/types.js'
 import { isFinished } from '../../../app/model/workflow/state/run.js'
+import { DISCARD_REASONS } from '../../../app/model/workflow/state/unread-signals.js'
 import { PAGE_STEPS, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { parseDivergence } from '../../../app/runtime/worker/functions/divergence.js'
 import { signalNameOf } from '../commit-text.js'
@@ -130,12 +131,28 @@ export function restartMenu({ status, endingAs, parent }: RunGraph, params: Para
 
 export function unreadSignalsSection({ status, unreadSignals = [] }: RunGraph): Content {
   if (unreadSignals.length === 0) return null
-  const [title, explanation] = isFinished(status)
-    ? ['Discarded signals', 'The run ended without reading these.']
-    : ['Unread signals', 'The function receives each of these when it waits for that name.']
-  const rows = unreadSignals.slice(0, SIGNALS_SHOWN).map((signal) => [signal.name, value(signal.value)])
+  const explanation = isFinished(status)
+    ? 'The run ended without reading these. They are discarded, unless they wait for the next run.'
+    : 'The function receives each of these when it waits for that name.'
+  const rows = unreadSignals
+    .slice(0, SIGNALS_SHOWN)
+    .map((signal) => [[signal.name, signal.awaitsSuccessor && dim(' (waits for the next run)')], value(signal.value)])
   const more = unreadSignals.length > rows.length && ` These are the oldest of ${count(unreadSignals.length)}.`
-  return section(title, [html`<p class="dim">${explanation}${more}</p>`, table(['Signal', 'Data'], rows)])
+  return section('Unread signals', [html`<p class="dim">${explanation}${more}</p>`, table(['Signal', 'Data'], rows)])
+}
+
+export function discardedSignalsSection({ discardedSignals }: RunGraph): Content {
+  if (discardedSignals === undefined) return null
+  const { total, last } = discardedSignals
+  const rows = last.map((signal) => [
+    signal.name,
+    signal.isTruncated ? dim('too large to keep') : value(signal.value),
+    time(signal.at),
+    DISCARD_REASONS[signal.reason],
+  ])
+  const more = total > rows.length && ` These are the last of ${count(total)}.`
+  const explanation = html`<p class="dim">No run will read these. Send them again if they still matter.${more}</p>`
+  return section('Discarded signals', [explanation, table(['Signal', 'Data', 'Received', 'Reason'], rows)])
 }
 
 export function stepPager(params: Params, { from, to, total }: StepPage): Content {

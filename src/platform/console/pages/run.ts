@@ -38,6 +38,7 @@ import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
 import {
   anySignalForm,
+  discardedSignalsSection,
   divergenceNote,
   hasDiverged,
   listenerForm,
@@ -120,11 +121,13 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const timelineSection =
     steps.length > 0 && section('Timeline', timeline({ ...graph, nodes: steps }, history, { isExcerpt }))
   const payloads = html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`
+  const signals = [unreadSignalsSection(graph), discardedSignalsSection(graph)]
   // A function's graph is one long chain, which says no more than the list of its steps.
   const details = page
-    ? [publishedSection(graph), actions, unreadSignalsSection(graph), outputs, payloads, stepsSection, timelineSection]
+    ? [publishedSection(graph), actions, ...signals, outputs, payloads, stepsSection, timelineSection]
     : [
         isStuck && actions,
+        ...signals,
         section('Graph', html`<div class="scroll graph">${raw(await toSvg(graph))}</div>`),
         timelineSection,
         outputs,

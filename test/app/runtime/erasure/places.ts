@@ -327,6 +327,10 @@ export const PLACES: Record<string, Place> = {
     async (ctx, text) => text && ctx.step('say', ({ write }) => write(text)),
     (app) => app.invoke('job', MARKER, { id: 'r' }).then(() => startWith(null, { reuseId: 'ifEnded' })(app)),
   ),
+  'a signal that a replaced run has left unread': inRun(/job/, nothing, async (app) => {
+    await app.invoke('job', null, { id: 'r', signal: { name: 'unread', data: MARKER } })
+    await startWith(null, { reuseId: 'ifEnded' })(app)
+  }),
   'a signal that a missing run has rejected': {
     ...inRun(/job/, nothing),
     store: ({ app }) => errorOf(app.getRun('job', MARKER).signal('who')),

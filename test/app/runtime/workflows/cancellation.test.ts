@@ -124,7 +124,7 @@ describe('a cancelled function', () => {
 })
 
 describe('ctx.race', () => {
-  expensive(it).each(KINDS)('cancels %s in a helper, whose cleanup outlives the return', (_, work) =>
+  expensive(it).each(KINDS)('cancels %s in a helper, whose cleanup and compensation outlive the return', (_, work) =>
     withProgram(
       (ctx, world) =>
         ctx.race(
@@ -135,7 +135,7 @@ describe('ctx.race', () => {
         expect(await run.result()).toBe('late')
         await pause(3_000)
         const { status, warnings } = await run.graph()
-        expect([status, warnings, effects]).toEqual(['completed', undefined, ['hold', 'release after race']])
+        expect([status, warnings, effects]).toEqual(['completed', undefined, ['hold', 'release after race', 'undo']])
       },
     ),
   )

@@ -84,7 +84,7 @@ describe('the signals of a function', () => {
     })
   })
 
-  it('stay unread if an earlier outcome makes the function return while they wait for a worker', () => {
+  it('overtake an earlier outcome on which the function would return', () => {
     const late = workflow('late', async (ctx) => Promise.race([ctx.sleep('limit', '1m'), ctx.waitForSignal('word')]))
     return withHost([ownerOf(late)], async ({ app, cluster, addHost }) => {
       const worker = await addHost([workerOf(late)])
@@ -94,8 +94,8 @@ describe('the signals of a function', () => {
       await cluster.clock.sleep('61s')
       await run.signal('word', 'hello')
       await worker.restart()
-      expect(await run.result()).toBeUndefined()
-      expect((await run.graph()).unreadSignals).toEqual([{ name: 'word', value: 'hello' }])
+      expect(await run.result()).toBe('hello')
+      expect((await run.graph()).unreadSignals).toEqual([])
     })
   })
 

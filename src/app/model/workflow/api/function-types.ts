@@ -86,8 +86,8 @@ export interface TransactionStepOptions extends Pick<StepOptions, 'maxAttempts' 
 /** The result of a step that does work. It rejects with `StepFailedError` if the step fails permanently. */
 export interface Step<T, Item = unknown> extends Promise<T> {
   /**
-   * Declares how to undo this step if the run fails or is cancelled, and returns the step. Call it before awaiting
-   * anything, so that the compensation is stored together with its step.
+   * Declares how to undo this step if the run fails or is cancelled, or if the step's branch loses `ctx.race`. Returns the
+   * step. Call it before awaiting anything, so that the compensation is stored together with its step.
    *
    * @example
    * ```ts
@@ -151,7 +151,10 @@ export interface WorkflowContext<
   readonly log: LeveledLogger
   /** Becomes true once the round has used half of its 10,000 steps or 64 MiB of results. See `continueAsNew`. */
   readonly shouldContinueAsNew: boolean
-  /** False while a handler of a signal or an update is running. `continueAsNew` requires it to be true. */
+  /**
+   * False while a handler of a signal or an update is running. `continueAsNew` requires it to be true. Remove the handlers
+   * before you wait for it, or busy senders can keep it false for ever. Their messages then wait for the next round.
+   */
   readonly allHandlersFinished: boolean
   /** Like `Math.random()`, but a replay gets the same number. It costs no step, and cannot be called inside one. */
   random(): number
@@ -318,7 +321,8 @@ export interface WorkflowContext<
   /**
    * Calls all branches, settles like the first to end, and cancels the steps that the others have started, also in
    * helpers. Those reject with `CancelledError`, and a cancelled wait leaves its signal queued. The race does not wait
-   * for its losers. If a step of one succeeds anyway, the run has a warning.
+   * for its losers. Once a loser has finished its cleanup, the compensations of all its steps run, last step first. If a
+   * cancelled step without one succeeds anyway, the run has a warning.
    *
    * @typeParam Branches - The functions that race, which take no arguments.
    * @example
@@ -365,7 +369,8 @@ export interface WorkflowContext<
   patched(name: string): boolean
   /**
    * Return this to start a new *round*: the function is called again with `input` and an empty journal, under its
-   * newest version. The run keeps its id and unread signals, and forgets its compensations.
+   * newest version. The run keeps its id and unread signals, and forgets its compensations. Children that nothing
+   * awaits go on, and still stop with the run.
    */
   continueAsNew(input: Input): never
 }

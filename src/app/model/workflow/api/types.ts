@@ -170,7 +170,8 @@ export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
   readonly labels?: Labels | undefined
   /**
    * Signals the run, and first starts it if it does not exist. Both happen in one commit, or neither does. An existing
-   * run keeps its input, whatever this call's is.
+   * run keeps its input, whatever this call's is. If that run completes or fails without reading the signal, and
+   * `reuseId` allows it, a new run starts with this call's input, and gets the signal.
    */
   readonly signal?: StartSignal<Signals> | undefined
   /**
@@ -484,8 +485,18 @@ export interface RunGraph {
   readonly parent?: { readonly type: string; readonly id: string }
   /** For a workflow function, how often it has continued as new. */
   readonly round?: number
-  /** For a workflow function, the signals that it has not read. If the run has ended, they were discarded. */
-  readonly unreadSignals?: readonly { readonly name: string; readonly value: unknown }[]
+  /**
+   * The signals that a workflow function has not read, or that a graph has ended without using. If the run has ended, they
+   * were discarded, except those with `awaitsSuccessor`. These go to a new run with this id, which starts as soon as
+   * this run's messages are delivered and its children have ended.
+   */
+  readonly unreadSignals?: readonly {
+    readonly name: string
+    readonly value: unknown
+    readonly awaitsSuccessor?: true
+  }[]
+  /** The other signals that were acknowledged and will have no effect, if there are any. */
+  readonly discardedSignals?: DiscardedSignals
   /** The current values of `ctx.publish`, by name, if there are any. */
   readonly published?: Readonly<Record<string, unknown>>
   /** The last ten warnings, if any, such as cleanup that did not run, or the loser of a race that had its effect. */
@@ -495,6 +506,38 @@ export interface RunGraph {
    * of this round, and a step's input is the step after whose outcome the function asked for it.
    */
   readonly nodes: readonly GraphNode[]
+}
+
+/**
+ * A signal that was acknowledged, and that no run will read. Send it again, with a new idempotency key, if it still matters.
+ * @inline
+ */
+export interface DiscardedSignal {
+  /** The name of the signal. */
+  readonly name: string
+  /** Its data, unless `isTruncated` is set. */
+  readonly value?: unknown
+  /** The data took over 16 KiB, and was not kept. */
+  readonly isTruncated?: boolean
+  /** The cluster time at which the run had the signal, in milliseconds since the Unix epoch. */
+  readonly at: number
+  /**
+   * - `replaced`: an earlier run with this id ended without reading it.
+   * - `restarted`: the function had read it, and a restart went back to before that.
+   * - `skipped`: a graph skipped the wait for it.
+   */
+  readonly reason: 'replaced' | 'restarted' | 'skipped'
+}
+
+/**
+ * The discarded signals of a run.
+ * @inline
+ */
+export interface DiscardedSignals {
+  /** How many there have been. */
+  readonly total: number
+  /** The last 100, or as many as fit into 64 KiB, oldest first. */
+  readonly last: readonly DiscardedSignal[]
 }
 
 /** One event in the history of a run. */

@@ -16,12 +16,13 @@ import { expectId, INTERNAL_CALLER } from '../../entity/definition.js'
 import { isEqualValue } from '../../entity/equality.js'
 import { expectPriority } from '../../limit/priority.js'
 import { expectLabels } from '../api/labels.js'
+import { dropSuccessor } from '../effects/successor.js'
 import { CHILD_ID_PREFIX, type Graph, isEdge } from '../graphs/graph.js'
 import { expectActive, expectOpen, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { resetOf } from '../reducers/output-events.js'
 import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
 import type { ChildTag, ParentLink } from '../state/child-protocol.js'
-import type { NodeState, SizedValue } from '../state/node.js'
+import type { JoinedStart, NodeState, SizedValue } from '../state/node.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from '../state/permit-state.js'
 import {
   actionAt,
@@ -49,6 +50,7 @@ import {
   retryWarningOf,
   runsOnWorker,
 } from '../state/status.js'
+import { unreadSignalsOf } from '../state/unread-signals.js'
 import { compensationChangedBy } from '../steps/compensation.js'
 import { descendantCauseOf, retryableItems, stuckChildren } from '../steps/stuck.js'
 import type { RunFields } from './protocol.js'
@@ -64,6 +66,12 @@ export interface BuiltGraph {
   readonly labels?: RunState['labels']
   readonly ancestorLimits?: RunState['ancestorLimits']
   readonly parentScope?: RunState['parentScope']
+}
+
+interface GraphSignal {
+  readonly value: unknown
+  readonly isEmpty: boolean
+  readonly start?: JoinedStart | undefined
 }
 
 /** How often one restart input can be set. */
@@ -164,7 +172,7 @@ function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boo
 
 export const commands = {
   /** Sends a signal to a graph, which takes each signal once. Repeating it with an equal value does nothing. */
-  signal(ctx: RunContext, { name, atMs }: RunFields<'signal'>, data: { value: unknown; isEmpty: boolean }): void {
+  signal(ctx: RunContext, { name, atMs }: RunFields<'signal'>, data: GraphSignal): void {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     // If the wait has a timeout, a signal without data becomes `true`. A task that takes the signal through
@@ -185,7 +193,9 @@ export const commands = {
         `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
       )
     }
-    ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
+    const sized = checkedValue(run, node, value, data.start?.bytes)
+    const sent = data.start === undefined ? {} : { start: data.start }
+    ctx.emit('signaled', { ...baseEvent, ...sized, sent, ...(dueAt !== null && { dueAt }) })
   },
 
   /** Replaces the value of a graph's step, for the steps that have yet to use it or have failed with it. */
@@ -307,7 +317,7 @@ export const commands = {
     if (isForAnotherChild(run, tag)) return
     if (run.status === 'cancelled') return
     expectOpen(ctx, run, 'it cannot be cancelled')
-    if (stopOf(run) !== undefined) return
+    if (stopOf(run) !== undefined) return maybeDropSuccessor(ctx, run)
     expectActive(ctx, run, 'it cannot be cancelled')
     ctx.emit('cancelRequested', { at: ctx.nowMs })
   },
@@ -319,6 +329,13 @@ export const commands = {
     expectOpen(ctx, run, 'it cannot be terminated')
     ctx.emit('terminated', { at: ctx.nowMs })
   },
+}
+
+/** A run that is already failing ends as failed in spite of a cancel. The cancel must still prevent a successor. */
+function maybeDropSuccessor(ctx: RunContext, run: RunState): void {
+  if (stopOf(run)?.status !== 'failed' || run.hasNoSuccessor) return
+  const unread = unreadSignalsOf({ ...run, status: 'failed' })
+  if (unread.some((signal) => signal.start !== undefined)) dropSuccessor(ctx, 'the run was cancelled')
 }
 
 /** Retries the failed steps and stuck children that need no decision, and returns their number. */
@@ -387,8 +404,9 @@ function expectRestartable(node: NodeState): void {
     throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
 }
 
-function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValue {
-  const bytes = sizeOf(`the value of ${node.name}`, value)
+/** `extraBytes` is the size of what the node stores along with the value. */
+function checkedValue(run: RunState, node: NodeState, value: unknown, extraBytes = 0): SizedValue {
+  const bytes = sizeOf(`the value of ${node.name}`, value) + extraBytes
   const sizeError = sizeLimitError(run, node, bytes)
   if (sizeError !== null) throw sizeError
   return { value, bytes }

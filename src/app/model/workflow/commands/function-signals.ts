@@ -13,7 +13,7 @@ import type { StartSignal } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { addressKey, addressOfWait } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
-import type { WaitNode } from '../state/node.js'
+import type { JoinedStart, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import type { RunState } from '../state/run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
@@ -40,10 +40,11 @@ interface Signal {
   readonly atMs?: number | undefined
   readonly idempotencyKey: string | undefined
   readonly question?: string | undefined
+  readonly start?: JoinedStart | undefined
 }
 
 export function queueSignal(ctx: RunContext, signal: Signal): void {
-  const { name, data, value, isEmpty, atMs, idempotencyKey, question } = signal
+  const { name, data, value, isEmpty, atMs, idempotencyKey, question, start } = signal
   const run = asFunctionRun(requireRun(ctx))
   expectName('the name of the signal', name)
   if (question !== undefined) expectId('question', question)
@@ -60,6 +61,7 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
     ...(isEmpty && { isEmpty }),
     ...(question && { question }),
     ...(key && { key }),
+    ...(start && { start }),
   })
 }
 
@@ -133,11 +135,12 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
  * of one sender arrive in order, so a waiting signal would hold up a `cancel` that was sent after it.
  */
 function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
-  const { signals } = run.function
-  const { name, value, question = '' } = signal
+  const { signals, unseen = [] } = run.function
+  const { name, value, question = '', start } = signal
   const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
   const bytes = sizeOf(`the signal ${name}`, [name + question, value])
-  const unreadBytes = signals.reduce((sum, each) => sum + each.bytes, bytes)
+  const held = [...signals, ...unseen.map((each) => each.signal), { bytes, start }]
+  const unreadBytes = held.reduce((sum, each) => sum + each.bytes + (each.start?.bytes ?? 0), 0)
   if (signals.length < max.signals && unreadBytes <= max.bytes) return bytes
   const problem = `${ctx.id} would have ${signals.length + 1} unread signals of ${unreadBytes} bytes`
   const expected = `expected at most ${UNREAD_MAX.signals} signals and ${UNREAD_MAX.bytes} bytes`

@@ -17,7 +17,8 @@ import { type RunContext, rejection, requireRun, runReplaced } from '../reducers
 import type { ParentLink } from '../state/child-protocol.js'
 import { hashOfHeldValue } from '../state/digest.js'
 import { indexOf } from '../state/node-index.js'
-import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import { hasResult, isFinished, type QueuedSignal, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import { joinDiscarded, listDiscarded, unreadSignalsOf } from '../state/unread-signals.js'
 import { isUndone, stepsNotUndone } from '../steps/compensation.js'
 
 /** Whether the policy covers the way in which a run has ended, or is certain to end. */
@@ -38,9 +39,9 @@ export function policyForChild(run: Pick<RunState, 'parent'>, link: ParentLink, 
 
 /** Removes the run if the policy allows it. The same command must then start the next one. */
 export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): boolean {
-  const { run, predecessor } = ctx.state as RunEntityState
+  const { run } = ctx.state as RunEntityState
   if (run === undefined || !allowsReuse(policy, run)) return false
-  const { outboxBytes, revision } = HandlerContext.senderOf(ctx)
+  const { outboxBytes } = HandlerContext.senderOf(ctx)
   // Wait until the run has ended and all its messages are answered. Otherwise the replies would reach the steps of its
   // successor.
   if (!isFinished(run.status) || outboxBytes > 0)
@@ -51,10 +52,28 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
     const advice = 'wait for it or cancel it, or start such runs with ctx.send instead of ctx.child'
     throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
   }
+  replace(ctx, run, unreadSignalsOf(run))
+  return true
+}
+
+/** Removes a run that has ended. The next run lists the signals in `unread` as discarded. */
+export function replace(ctx: RunContext, run: RunState, unread: readonly QueuedSignal[]): void {
+  const { predecessor } = ctx.state as RunEntityState
+  const { revision, definition } = HandlerContext.senderOf(ctx)
+  // An id may be reused for ever, so the data of earlier runs has to expire here.
+  const { total = 0, last = [] } = run.discarded ?? {}
+  const recent = last.filter(({ at }) => ctx.nowMs - at < definition.retentionMs)
+  const added = listDiscarded(unread.map(({ name, value, at }) => ({ name, value, at, reason: 'replaced' })))
+  const discarded = joinDiscarded({ total, last: recent }, added)
   // Count the old input, so that a successor with an equal input still gets another cause.
   const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
-  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput !== undefined, inputs })
-  return true
+  ctx.emit('replaced', {
+    startedAt: run.startedAt,
+    revision,
+    hasOutput: run.hasOutput !== undefined,
+    inputs,
+    ...(discarded.last.length > 0 && { discarded }),
+  })
 }
 
 /**

@@ -17,6 +17,7 @@ import { checked, definiteFailure, reportLateResult, reportStuck } from '../effe
 import { linkChildOutput } from '../effects/output.js'
 import { onLimiterResponse } from '../effects/permits.js'
 import { placeValue } from '../effects/results.js'
+import { dropSuccessor, successorCommands } from '../effects/successor.js'
 import { describeFailure, fromStepError } from '../errors/failure.js'
 import { VERSION_CHANGED } from '../graphs/versions.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
@@ -39,6 +40,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   // it again. Only the command of a step has that, so it identifies such a message.
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   if (message.name === 'startChild') return onStartSettled(ctx, run, message, outcome)
+  if (message.name === 'startSuccessor') return onSuccessorSettled(ctx, run, message, outcome)
   // A rejection of any other message means that its receiver has ended.
   if (!isUnknown(outcome)) return
   // The message may not have arrived. Send a fresh `childStuck`, because repeating an old report could undo a later
@@ -73,6 +75,14 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   // run on.
   if (isStopping(run, nodeAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
   else resend(ctx, message)
+}
+
+/** If the successor cannot start, as when its input is invalid, the signals stay unread. If that is unknown, the run asks again. */
+function onSuccessorSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
+  const { startedAt } = successorCommands.startSuccessor.parse(message.args)
+  const failure = failureOf(outcome)
+  if (failure === null || isUnknown(outcome) || run.startedAt !== startedAt) return
+  dropSuccessor(ctx, `its start has failed: ${failure.error}`)
 }
 
 /** Returns the step that has sent a message, unless the run itself has, or the step has left the state. */

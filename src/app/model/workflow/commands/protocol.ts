@@ -9,6 +9,7 @@
 import { command, defineCommands, type FieldsOf } from '../../entity/typed-commands.js'
 import { holderCommands } from '../../limit/protocol.js'
 import type { RunOptions } from '../api/types.js'
+import { successorCommands } from '../effects/successor.js'
 import type { Graph } from '../graphs/graph.js'
 import { childCommands, parentCommands } from '../state/child-protocol.js'
 import type { RestartPlan } from './restart-plan.js'
@@ -94,6 +95,7 @@ export const runCommands = {
   ...childCommands,
   ...parentCommands,
   ...holderCommands,
+  ...successorCommands,
 }
 
 export type RunCommandName = keyof typeof runCommands

@@ -14,13 +14,14 @@
  * journal has not changed since.
  */
 import { formatArgument } from '../../../../common/base/arguments.js'
-import type { JournalStep } from '../api/types.js'
+import type { DiscardedSignal, DiscardedSignals, JournalStep } from '../api/types.js'
 import type { NodeSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
 import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../rows/journal.js'
 import { FUNCTION_NODE } from '../state/node.js'
 import { type FunctionRun, nodesOf } from '../state/run.js'
+import { listDiscarded } from '../state/unread-signals.js'
 
 const NAMES_SHOWN = 20
 
@@ -43,11 +44,13 @@ export interface RestartPlan {
   readonly repeated: readonly string[]
   /** The withdrawn steps whose outcomes are in the journal, and which may have written to the run's output stream. */
   readonly writers: readonly string[]
+  /** The signals and updates that withdrawn steps have received. The restart forgets them, and lists them as discarded. */
+  readonly discarded: DiscardedSignals
   /**
-   * Each signal or update that a handler receives is the outcome of a step. This is the first such step that is
-   * withdrawn. The restart would forget its signal, and so needs `force`.
+   * The first of those steps, for which the restart needs `force`. A wait that the operator has named does not count,
+   * because the purpose of such a restart is to get another signal.
    */
-  readonly firstHandled: string | undefined
+  readonly firstForgotten: string | undefined
 }
 
 /** @throws RejectedError `UNKNOWN_NAME` if the function has not asked for the step in its current round. */
@@ -90,23 +93,41 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   }
 
   const { round, nextNumber } = run.function
-  const outcomes = withdrawnTurns.flatMap(([, { outcome }]) => outcome ?? [])
-  // The outcome of a handler has a size only if it carries a signal or an update.
-  const handled = outcomes.find((outcome) => outcome.bytes > 0 && withdrawnSteps.get(outcome.step)?.type === 'handler')
+  const forgotten = withdrawnTurns.flatMap(([, turn]) => forgottenSignalOf(turn, entries, withdrawnSteps) ?? [])
+  const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
+  // The children that earlier rounds have left behind are no part of this round.
+  const lastOfEarlierRounds = nodesOf(run).findLast(({ leftBehind }) => leftBehind)?.number ?? FUNCTION_NODE
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
     ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
     firstEntry,
-    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...withdrawnNumbers),
+    firstNumber: step === undefined ? lastOfEarlierRounds + 1 : Math.min(nextNumber, ...withdrawnNumbers),
     redeliveries,
     reopened: (firstTurn?.closes ?? [])
       .filter((name) => !withdrawnSteps.has(name))
       .map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
-    firstHandled: handled?.step,
+    discarded: listDiscarded(forgotten.map(({ signal }) => signal)),
+    firstForgotten: forgotten.find((each) => !isNamedWait(each.step))?.step,
   }
+}
+
+/** Returns the signal or update that a withdrawn turn has received, unless the restart delivers it again. */
+function forgottenSignalOf(
+  { at, outcome }: StoredTurn,
+  entries: readonly JournalEntry[],
+  withdrawnSteps: ReadonlyMap<string, JournalStep>,
+): { step: string; signal: DiscardedSignal } | undefined {
+  const type = outcome && withdrawnSteps.get(outcome.step)?.type
+  if (outcome === undefined || (type !== 'signal' && type !== 'handler')) return undefined
+  // After an earlier restart, the outcome only points to the turn that has first received it.
+  const { step, bytes, value } = outcome.entry === undefined ? outcome : (entries[outcome.entry] as StoredTurn).outcome!
+  // A wait that has timed out or was cancelled has no bytes.
+  if (bytes === 0) return undefined
+  const [name = step] = step.split('#')
+  return { step, signal: { name, value, at, reason: 'restarted' } }
 }
 
 /**

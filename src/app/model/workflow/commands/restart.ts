@@ -39,11 +39,12 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
   if (force !== true && run.function.job !== undefined) throw stillRunningError(`the function of ${ctx.id}`)
-  const { step, firstEntry, firstNumber, redeliveries, reopened } = plan
+  const { step, firstEntry, firstNumber, redeliveries, reopened, discarded } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
   for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
   for (const node of kept) expectOutcomeKept(node)
+  for (const node of kept.filter(isActionNode)) expectLossKept(node, plan)
   if (force !== true) expectNoForgottenSignal(plan)
   if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
   for (const node of withdrawn) discardIntent(ctx, run, node)
@@ -58,6 +59,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
     firstNumber,
     redeliveries,
     reopened,
+    ...(discarded.total > 0 && { discarded }),
   })
   appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
 }
@@ -133,6 +135,16 @@ function expectOutcomeKept(node: NodeState): void {
   throw rejection('INVALID_STATE', `${problem}; restart from ${node.name}`)
 }
 
+/**
+ * Rejects the restart if a step has been undone because it lost a race, and might now win that race. The first withdrawn
+ * turn is exempt, because it gets the same outcome again.
+ */
+function expectLossKept({ name, lostRace }: ActionNode, { firstEntry }: RestartPlan): void {
+  if (lostRace === undefined || lostRace.entry <= firstEntry) return
+  const problem = `${name} has lost a race since that point, and is undone by its compensation`
+  throw rejection('INVALID_STATE', `${problem}; restart from a step after the race, or cancel the run`)
+}
+
 function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
   // A step is *beside* the one that the operator has named if the same turn asked for both. Each turn receives one
   // outcome, so that is the case if both were asked for after the same step.
@@ -148,9 +160,9 @@ function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, wit
   throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
 }
 
-function expectNoForgottenSignal({ firstHandled }: RestartPlan): void {
-  if (firstHandled === undefined) return
-  const problem = `the restart would forget the signals and updates that handlers have received, from ${firstHandled} on`
+function expectNoForgottenSignal({ firstForgotten }: RestartPlan): void {
+  if (firstForgotten === undefined) return
+  const problem = `the restart would forget the signals and updates that the function has received, from ${firstForgotten} on`
   throw rejection(
     'INVALID_STATE',
     `${problem}; confirm with { force: true } or --force, and send them again with new idempotency keys`,

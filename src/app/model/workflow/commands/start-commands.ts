@@ -1,10 +1,14 @@
-/** The commands that start a run: for a caller, for a parent, and for an operator who starts a failed run over. */
+/**
+ * The commands that start a run: for a caller, for a parent, for an operator who starts a failed run over, and for the
+ * unread signals of the last run.
+ */
 import { INTERNAL_CALLER } from '../../entity/definition.js'
 import { runOptionsOf } from '../api/start-options.js'
 import type { IdReuse, Labels, RunOptions, StartSignal } from '../api/types.js'
 import type { Graph } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
 import { type RunContext, rejection, requireRun } from '../reducers/context.js'
+import type { JoinedStart } from '../state/node.js'
 import type { RunEntityState } from '../state/run.js'
 import { type BuiltGraph, parentLink, start } from './commands.js'
 import { hasReceived } from './function-signals.js'
@@ -12,6 +16,7 @@ import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
 import { expectSameOwner } from './owner.js'
 import type { RunFields } from './protocol.js'
+import { joinedStartOf, startSuccessor } from './successor.js'
 
 /** The parts of a start that need the workflow's code. */
 interface StartDeps {
@@ -21,7 +26,7 @@ interface StartDeps {
   readonly buildRoot: (input: unknown, sent: Graph | undefined) => BuiltGraph
   /** Builds the graph of a child, with the versions of the code that its parent requires. */
   readonly buildChild: (input: unknown, pins: VersionPins) => BuiltGraph
-  readonly sendSignal: (ctx: RunContext, signal: StartSignal) => void
+  readonly sendSignal: (ctx: RunContext, signal: StartSignal, start: JoinedStart | undefined) => void
 }
 
 export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }: StartDeps) {
@@ -42,9 +47,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
       if (signal === undefined) expectNoJoinByMessage(ctx)
-      if (signal === undefined || ctx.state.run === undefined)
-        startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
-      if (signal !== undefined) sendSignal(ctx, signal)
+      const joins = signal !== undefined && ctx.state.run !== undefined
+      if (!joins) startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
+      const joined = joins && !isRepeated ? joinedStartOf(ctx, input, { reuseId, fairnessKey, priority }) : undefined
+      if (signal !== undefined) sendSignal(ctx, signal, joined)
       // If the id may be reused, the SDK needs the start time to tell this run from its successors.
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },
@@ -63,6 +69,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
     startOver(ctx: RunContext, { startedAt, force }: RunFields<'startOver'>): void {
       const earlier = replaceForRestart(ctx, startedAt, force === true)
       startRoot(ctx, earlier.input, earlier)
+    },
+
+    startSuccessor(ctx: RunContext, { startedAt }: RunFields<'startSuccessor'>): void {
+      startSuccessor(ctx, startedAt, (input, options) => startRoot(ctx, input, options))
     },
   }
 }

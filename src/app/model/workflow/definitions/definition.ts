@@ -71,6 +71,7 @@ import { reducers } from '../reducers/reducers.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from '../rows/large-values.js'
 import { RUN_FORMAT } from '../rows/run-format.js'
 import { RUN_LOG } from '../rows/run-log.js'
+import type { JoinedStart } from '../state/node.js'
 import type { RunEntityState } from '../state/run.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
@@ -293,7 +294,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const parseSignal = (ctx: RunContext, signal: string, data: unknown) =>
     parseData(`the signal ${signal}`, signalSchemaOf(ctx, signal), data)
   const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
-  function sendSignal(ctx: RunContext, fields: RunFields<'signal'>): void {
+  function sendSignal(ctx: RunContext, fields: RunFields<'signal'>, start?: JoinedStart): void {
     const { name: signal, data, atMs, idempotencyKey, question } = fields
     const value = parseSignal(ctx, signal, data)
     expectNoReference(value)
@@ -301,9 +302,9 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
       throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
     // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
     const isEmpty = value === undefined || (value === null && signalSchemaOf(ctx, signal) === undefined)
-    if (ctx.state.run?.function === undefined) return commands.signal(ctx, fields, { value, isEmpty })
+    if (ctx.state.run?.function === undefined) return commands.signal(ctx, fields, { value, isEmpty, start })
     expectDeclared(name, schemasOf(ctx), 'signals', signal)
-    queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question })
+    queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question, start })
   }
   const handlers: CommandHandlers<typeof runCommands, RunContext> = {
     ...commands,
@@ -311,7 +312,8 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
       largeStarts,
       buildRoot,
       buildChild,
-      sendSignal: (ctx, { name, data, idempotencyKey }) => sendSignal(ctx, { name, data, idempotencyKey }),
+      sendSignal: (ctx, { name, data, idempotencyKey }, start) =>
+        sendSignal(ctx, { name, data, idempotencyKey }, start),
     }),
     permitGranted,
     childEnded,

@@ -13,6 +13,7 @@ import { applyFunctionEffects } from './function-effects.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { resetRestartedSteps } from './output.js'
 import { maybeResolveWaiter, syncPermits } from './permits.js'
+import { maybeRequestSuccessor } from './successor.js'
 
 /**
  * Runs a handler, and then adds the messages, rows and timer that its events call for. Every handler of a run goes
@@ -35,6 +36,7 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, timerDueMs = n
   const hasReportLeft = maybeReportStuck(ctx, run)
   const hasReportedOutcome = isSameRun && hadOutcome
   if (run.parent !== undefined && hasOutcome(run) && !hasReportedOutcome) reportToParent(ctx, run, run.parent)
+  maybeRequestSuccessor(ctx, run)
   // A timer that is due at once causes the next commit, which sends what did not fit into this one.
   const dueMs = hasMessagesLeft || hasReportLeft ? ctx.nowMs : nextDueMs(ctx)
   if (dueMs === timerDueMs) return result

@@ -10,12 +10,13 @@
 import { HandlerContext } from '../../entity/context.js'
 import { encode } from '../../entity/values.js'
 import { isTask } from '../api/task.js'
-import { hasRemainingSteps } from '../reducers/advance-function.js'
+import { remainingSteps } from '../reducers/advance-function.js'
 import type { RunContext } from '../reducers/context.js'
 import { journalKeys } from '../rows/journal.js'
 import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../state/run.js'
 import { hasCompensation, holdsValue } from '../state/status.js'
+import { divideUnreadSignals } from '../state/unread-signals.js'
 import { stepErrorOf } from '../steps/errors.js'
 import { syncIntents } from './intents.js'
 import { journalOf, writeResultRow } from './results.js'
@@ -39,11 +40,10 @@ export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinis
   spillFailures(ctx, run)
   if (isRoundOver(run)) startNextRound(ctx, run)
   for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
-  if (wasFinished || !isFinished(run.status) || state.signals.length === 0) return
-  ctx.emit('signalsDiscarded', {
-    at: ctx.nowMs,
-    error: `the run has ended with ${state.signals.length} unread signals`,
-  })
+  if (wasFinished || !isFinished(run.status)) return
+  const { length } = divideUnreadSignals(run).left
+  if (length > 0)
+    ctx.emit('signalsDiscarded', { at: ctx.nowMs, error: `the run has ended with ${length} unread signals` })
 }
 
 /**
@@ -77,7 +77,8 @@ function spillFailures(ctx: RunContext, run: FunctionRun): void {
 function isRoundOver(run: FunctionRun): boolean {
   const { ending, phase } = run.function
   const isActive = run.stop === undefined && !isFinished(run.status)
-  return ending?.type === 'continued' && phase.name === 'closed' && isActive && !hasRemainingSteps(run)
+  if (ending?.type !== 'continued' || phase.name !== 'closed' || !isActive) return false
+  return remainingSteps(run) <= indexOf(run).total('outlivingRound')
 }
 
 /**

@@ -191,7 +191,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       ...inheritedFrom(run),
       ...(labels && { labels }),
       ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
-      parentScope: scopeOf(sender.name, run),
+      parentScope: scopeOf(sender.name, node.leftBehind ? { ...run, function: node.leftBehind } : run),
     }
     const tag = childTag(run, node, [item, node.jobNumber])
     const start = childCommands.startChild({ input, fairnessKey: run.fairnessKey, depth, tag, options })

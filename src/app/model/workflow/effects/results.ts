@@ -80,6 +80,6 @@ export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
  * one) will need it, or if it belongs to a map, which collects its results there.
  */
 function getsRow(run: RunState, node: ActionNode, bytes: number): boolean {
-  if (!isFunctionRun(run) || run.stop !== undefined) return false
+  if (!isFunctionRun(run) || run.stop !== undefined || node.spec.compensates !== undefined) return false
   return bytes > SMALL_RESULT_BYTES_MAX && !node.isCompensated && node.spec.type !== 'map'
 }

@@ -12,6 +12,7 @@ import { encode } from '../../entity/values.js'
 import type { GraphNode, JournalTurn } from '../api/types.js'
 import { journalOf } from '../effects/results.js'
 import type { RunContext } from '../reducers/context.js'
+import { mustOfferSignals } from '../reducers/inbox.js'
 import type { PublishedValue, TurnActions, UpdateAnswer } from '../reducers/turn-actions.js'
 import { REMEMBERED_KEYS_MAX, type TurnEvent } from '../reducers/turn-reducer.js'
 import { type JournalEntry, journalKeys, type PlainStep, type StoredTurn } from '../rows/journal.js'
@@ -42,6 +43,10 @@ export function recordTurns(
     const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
     if (!isOpen || !hasRecordedOutcome(run, turn, completed)) break
     const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
+    if (delivered !== undefined && endsRun(turn) && mustOfferSignals(run, delivered)) {
+      ctx.emit('signalsOffered', { at: ctx.nowMs, node: delivered.number })
+      break
+    }
     const answers = newAnswersOf(run, turn)
     const event = eventOf(run, turn, answers, ctx.nowMs)
     refusal = limitExceededBy(run, event, delivered)
@@ -100,8 +105,13 @@ function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, com
   return run.nodes[node]?.delivery === 'ready' && (!isEarly || completed.has(node))
 }
 
+/** A function that continues as new keeps its inbox. */
+function endsRun({ ending }: TurnReport): boolean {
+  return ending !== undefined && ending.type !== 'continued'
+}
+
 function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAnswer[], at: number): TurnEvent {
-  const { node, cancels, closes, warnings, ending, isCleaningUp } = turn
+  const { node, cancels, lost, unseen, closes, warnings, ending, isCleaningUp } = turn
   const steps = turn.steps.map(({ name, spec, bytes, cause, isRefused }) => ({
     name,
     spec,
@@ -115,6 +125,8 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(node !== undefined && { node }),
     ...(steps.length > 0 && { steps }),
     ...(cancels && { cancels }),
+    ...(lost && { lost }),
+    ...(unseen && { unseen }),
     ...(closes && { closes }),
     ...(answers.length > 0 && { answered: answers.map(({ update }) => update) }),
     ...(published.length > 0 && { published }),

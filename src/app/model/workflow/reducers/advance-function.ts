@@ -37,6 +37,7 @@ import {
 import { openStatusOf } from '../steps/stuck.js'
 import { advanceWait } from '../steps/wait.js'
 import { advanceInbox } from './inbox.js'
+import { advanceLoserCompensations } from './race-losers.js'
 import { stop } from './stop.js'
 
 const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
@@ -60,8 +61,10 @@ export function advanceFunction(run: FunctionRun, at: number): void {
   advanceSteps(run, at)
   advanceInbox(run, at)
   if (state.phase.name === 'cleanup') maybeEndCleanup(run, at)
+  advanceLoserCompensations(run, at)
   if (state.phase.name === 'closed' && state.unwinding !== undefined) return stop(run, state.unwinding, at)
-  if (state.phase.name === 'closed' && !hasRemainingSteps(run)) return endRound(run, at)
+  const notAwaited = state.ending?.type === 'returned' ? indexOf(run).total('independentChildren') : 0
+  if (state.phase.name === 'closed' && remainingSteps(run) <= notAwaited) return endRound(run, at)
   if (functionNode.status === 'pending' && hasWork(run)) startAction(run, functionNode, at)
   setRunStatus(run, openStatusOf(run), at)
 }
@@ -97,15 +100,13 @@ export function closeFunction(run: FunctionRun, at: number): void {
 }
 
 /**
- * Whether a closed round must still wait for steps. Children that run by themselves are a special case. If the function
- * has returned, the run completes without them, and still keeps track of them. If it continues as new, the run must
- * wait for them, because the next round would forget them.
+ * Counts the steps that still do work in a closed round. The round waits for them, except for child runs. A run completes,
+ * or continues as new, without those, and still keeps track of them.
  */
-export function hasRemainingSteps(run: FunctionRun): boolean {
+export function remainingSteps(run: FunctionRun): number {
   const index = indexOf(run)
   const functionItself = isSettled(functionNodeOf(run)) ? 0 : 1
-  const notAwaited = run.function.ending?.type === 'returned' ? index.total('independentChildren') : 0
-  return index.total('unsettled') > functionItself + notAwaited
+  return index.total('unsettled') - functionItself + index.size('loserCompensations')
 }
 
 /** Moves on the steps on the *agenda*, which are those that have changed, and then starts the queued inline steps. */

@@ -18,7 +18,7 @@ import { advanceChildren } from '../steps/children.js'
 import { isCaught, stepErrorOf } from '../steps/errors.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
 import { openStatusOf } from '../steps/stuck.js'
-import { advanceWait } from '../steps/wait.js'
+import { advanceWait, discardSentSignal } from '../steps/wait.js'
 import { advanceFunction, beginUnwinding } from './advance-function.js'
 import { advanceStop, stop } from './stop.js'
 
@@ -66,6 +66,7 @@ function advancePending(run: RunState, node: NodeState, at: number): void {
   }
   const state = readiness(run, inputs)
   if (state === 'missing') return
+  if (state === 'skipped' && node.kind === 'wait') discardSentSignal(run, node)
   if (state === 'skipped') setStatus(node, 'skipped', at, NO_VALUE)
   else if (node.kind === 'wait') advanceWait(node, at)
   else startAction(run, node, at)

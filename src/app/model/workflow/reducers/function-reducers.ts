@@ -9,7 +9,9 @@
  */
 
 import type { NodeSpec } from '../graphs/graph.js'
-import { FUNCTION_NODE, type JobNode, NO_VALUE, newNode } from '../state/node.js'
+import { roundCauseOf } from '../state/causes.js'
+import { type ChildrenNode, FUNCTION_NODE, type JobNode, NO_VALUE, newNode } from '../state/node.js'
+import { outlivesRound } from '../state/node-groups.js'
 import { indexOf } from '../state/node-index.js'
 import {
   actionAt,
@@ -27,6 +29,7 @@ import { setStatus, touch } from '../state/status.js'
 import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { giveUpCleanup } from './advance-function.js'
+import { offerSignals } from './inbox.js'
 import { restarted } from './restart-reducer.js'
 import type { PublishedValue } from './turn-actions.js'
 import { applyTurn, publish, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
@@ -101,8 +104,16 @@ export const functionReducers = {
     else if (key !== undefined) state.signalKeys = [...(state.signalKeys ?? []), key].slice(-REMEMBERED_KEYS_MAX)
     advance(run, signal.at)
   }),
-  /** The run has ended with unread signals. They stay in its state, where `run.graph()` finds them. */
-  signalsDiscarded: reducer((_run, _: { at: number; error: string }) => {}),
+  /** A turn that would have ended the function was not accepted, because the function must receive signals first. */
+  signalsOffered: reducer((run, { at, node }: { at: number; node: number }) => {
+    offerSignals(run, nodeAt(run, node), at)
+    advance(run, at)
+  }),
+  /** The run succeeds one that has left `count` signals to it. With that run's `keys`, it recognizes the senders' retries. */
+  signalsInherited: reducer(({ function: state }, { count, keys }: { count: number; keys: readonly SignalKey[] }) => {
+    state.inheritedCount = count
+    state.signalKeys = [...keys]
+  }),
   /** The oldest of the new warnings has been put into the history. */
   warned: reducer(({ function: state }, { error }: { at: number; error: string }) => {
     state.newWarnings.shift()
@@ -149,8 +160,12 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   // Job numbers keep rising too, so that a report from the last round cannot pass for one of this round.
   functionNode.jobNumber = functionNodeOf(run).jobNumber
   functionNode.asked = { at, after: null, bytes }
-  for (const node of functionSteps(run)) removeStep(run, node)
-  run.nodes = { [FUNCTION_NODE]: functionNode }
+  const nodes: FunctionRun['nodes'] = { [FUNCTION_NODE]: functionNode }
+  for (const node of functionSteps(run)) {
+    if (outlivesRound(node)) nodes[node.number] = leaveBehind(run, node)
+    else removeStep(run, node)
+  }
+  run.nodes = nodes
   run.version = version
   state.round++
   state.entries = 0
@@ -160,7 +175,25 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
   delete state.ending
   delete state.oldPatches
+  delete state.job
+  delete state.offer
   advance(run, at)
+}
+
+/**
+ * Returns the node with which later rounds keep track of a step's open children (decision 0193). It gets another name,
+ * because those rounds may use the old one. Its compensation is forgotten with the round.
+ */
+function leaveBehind(run: FunctionRun, node: ChildrenNode): ChildrenNode {
+  if (node.leftBehind !== undefined) return { ...node }
+  const { isCompensated: _isCompensated, lostRace: _lostRace, name, asked, ...kept } = node
+  const { round } = run.function
+  return {
+    ...kept,
+    name: `${name}#round-${round}`,
+    ...(asked && { asked: { ...asked, after: null } }),
+    leftBehind: { round, roundCause: roundCauseOf(run), name },
+  }
 }
 
 function newFunctionNode(spec: NodeSpec, at: number): JobNode {

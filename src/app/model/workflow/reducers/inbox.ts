@@ -26,6 +26,9 @@ import { expireWait } from '../steps/wait.js'
 const CROWDED_STEPS = 0.9 * NODES_MAX
 const OVERTAKEN_WARNING = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
 
+/** An ending is put off at most this often, so that a steady stream of signals cannot keep a function from ending. */
+const OFFERS_MAX = 3
+
 interface Match {
   readonly node: WaitNode
   readonly signal: QueuedSignal
@@ -95,12 +98,57 @@ export function deliverableSteps(run: FunctionRun): readonly number[] {
   const { ready } = run.function
   const match = nextMatch(run)
   if (match?.node.delivery !== 'ready') return ready
+  if (run.function.offer !== undefined && match.signal.at <= run.function.offer.until) return [match.node.number]
   const position = ready.indexOf(match.node.number)
   if (isCrowded(run))
     return [...ready.filter((number) => signalFor(run, nodeAt(run, number)) === undefined), match.node.number]
   // Stop after the last outcome that must precede the signal, and let the signal overtake the rest.
   const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(nodeAt(run, number), match.signal))
   return [...ready.slice(0, lastEarlier + 1), match.node.number]
+}
+
+/**
+ * Whether a function that would end on the outcome of this step must first be offered a signal (decision 0191). For
+ * example, a wait has timed out, and its signal has come before the turn in which the function returns is committed.
+ *
+ * No signal overtakes another signal, or an outcome that a restart delivers again.
+ */
+export function mustOfferSignals(run: FunctionRun, node: NodeState): boolean {
+  const { unwinding, offer } = run.function
+  if (unwinding !== undefined || node.outcomeEntry !== undefined || signalFor(run, node) !== undefined) return false
+  if (offer?.node === node.number && offer.count >= OFFERS_MAX) return false
+  return nextMatch(run) !== undefined || hasMissedSignal(run, node)
+}
+
+/** Lets the signals in the inbox overtake the outcome of a step. If that is the timeout of a wait for one, it is revoked. */
+export function offerSignals(run: FunctionRun, node: NodeState, at: number): void {
+  const state = run.function
+  const earlierOffers = state.offer?.node === node.number ? state.offer.count : 0
+  state.offer = { node: node.number, until: at, count: earlierOffers + 1 }
+  if (!hasMissedSignal(run, node)) return
+  state.ready.splice(state.ready.indexOf(node.number), 1)
+  delete node.delivery
+  setStatus(node, 'pending', at)
+  node.expiredAt = at
+}
+
+/** Whether this is a wait that has timed out, and whose signal has come since. */
+function hasMissedSignal(run: FunctionRun, node: NodeState): node is WaitNode {
+  if (node.spec.type !== 'signal' || node.status !== 'skipped') return false
+  const address = addressOfWait(node.spec)
+  return run.function.signals.some((signal) => addressKey(signal) === address)
+}
+
+/** Keeps the signals of the waits in `unseenWaits`, and forgets the others. Call it before `delivered` takes its signal. */
+export function keepUnseenSignals(run: FunctionRun, unseenWaits: readonly string[], delivered?: NodeState): void {
+  const state = run.function
+  if (unseenWaits.length === 0) {
+    delete state.unseen
+    return
+  }
+  const signal = delivered && signalFor(run, delivered)
+  const received = delivered && signal ? [{ step: delivered.name, signal }] : []
+  state.unseen = [...(state.unseen ?? []), ...received].filter(({ step }) => unseenWaits.includes(step))
 }
 
 function isCrowded(run: FunctionRun): boolean {

@@ -83,6 +83,7 @@ export const reducers = {
     const names = nodeNames(graph.nodes)
     const nodes = graph.nodes.map((spec, position) => newNode(spec, { name: names[position]!, number: position, at }))
     const { version, result } = graph
+    const discarded = takeDiscardedSignals(state)
     state.run = {
       version,
       input,
@@ -111,11 +112,19 @@ export const reducers = {
       ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
       ...(graph.limits && { limits: graph.limits, isWaiting: true }),
       ...(e.parent && { parent: e.parent }),
+      ...(discarded && { discarded }),
       ...(graph.onFailure && { onFailure: graph.onFailure }),
       ...(graph.isFunction && newFunctionRun(graph.nodes[0]!, at)),
     }
     for (const node of nodes) if (node.spec.compensates !== undefined) undoneBy(state.run, node).isCompensated = true
     advance(state.run, at)
+  },
+  /**
+   * The run's unread signals will not be read. They stay in its state, where `run.graph()` finds them. With
+   * `dropsSuccessor`, that includes those which would have gone to a successor.
+   */
+  signalsDiscarded(state: RunEntityState, e: { at: number; error: string; dropsSuccessor?: true }): void {
+    if (e.dropsSuccessor) startedRun(state).hasNoSuccessor = true
   },
   /** The message of a command was added to the outbox. */
   sent: bookkeeping((node, _: NodeEvent) => {
@@ -177,6 +186,13 @@ export const reducers = {
     }
     setRunStatus(run, 'terminated', at)
   },
+}
+
+function takeDiscardedSignals(state: RunEntityState): RunState['discarded'] {
+  if (state.predecessor?.discarded === undefined) return undefined
+  const { discarded, ...predecessor } = state.predecessor
+  state.predecessor = predecessor
+  return discarded
 }
 
 type Transition = (node: never, event: never, run: RunState) => void

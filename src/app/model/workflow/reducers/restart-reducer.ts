@@ -10,6 +10,7 @@
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
+import type { DiscardedSignals } from '../api/types.js'
 import { isAction, type NodeSpec } from '../graphs/graph.js'
 import { NO_VALUE, type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -24,6 +25,7 @@ import {
   reopen,
 } from '../state/run.js'
 import { isActionNode, setStatus, touch } from '../state/status.js'
+import { joinDiscarded } from '../state/unread-signals.js'
 import { functionSteps, removeStep } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 
@@ -63,10 +65,15 @@ export interface RestartedEvent {
    * turn 5 keeps that step, but must open it again. With other code, or at another time, the condition may be false.
    */
   readonly reopened: readonly number[]
+  /** The signals that the withdrawn turns have received, if any. */
+  readonly discarded?: DiscardedSignals
 }
 
-export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reopened }: RestartedEvent): void {
+export function restarted(run: FunctionRun, event: RestartedEvent): void {
+  const { at, firstNumber, redeliveries, reopened, discarded } = event
   const state = run.function
+  if (discarded !== undefined) run.discarded = joinDiscarded(run.discarded, discarded)
+  delete state.offer
   for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
     // A forced restart does not wait for a running attempt. The attempt may still have an effect, so mark it as
     // uncertain.

@@ -35,7 +35,8 @@ export function stop(run: RunState, reason: Stop, at: number): void {
   // waiting for its permits.
   const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0 || Boolean(run.permits?.length)
   for (const node of nodesOf(run)) {
-    stopChildren(node)
+    // The compensation of a race's loser may be under way, and must finish.
+    if (node.spec.compensates === undefined) stopChildren(node)
     if (isRunningTask(node) && !awaitsTasks) setStatus(node, 'cancelled', at)
   }
   advanceStop(run, reason, at)
@@ -56,9 +57,7 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
     const isReady = hasStopped && isSettled(undoneBy(run, node))
     // A compensation that was held back must not start beside one that has overtaken it.
     if (isUntouched(node) && (!isReady || index.size('compensationsUnderWay') > 0)) continue
-    if (node.status === 'pending') startCompensation(run, node, at)
-    if (node.kind === 'children') advanceChildren(run, node, at)
-    if (node.missedLateResult && isSettled(node)) reopenCompensation(run, node, at)
+    advanceCompensation(run, node, at)
     if (!isSettled(node)) return setRunStatus(run, openStatusOf(run), at)
   }
   if (index.total('unsettled') > 0) return setRunStatus(run, openStatusOf(run), at)
@@ -71,6 +70,13 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
   if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
   delete run.stop
   setRunStatus(run, 'completed', at)
+}
+
+/** Takes a compensation whose turn has come as far as it can go. */
+export function advanceCompensation(run: RunState, node: ActionNode, at: number): void {
+  if (node.status === 'pending') startCompensation(run, node, at)
+  if (node.kind === 'children') advanceChildren(run, node, at)
+  if (node.missedLateResult && isSettled(node)) reopenCompensation(run, node, at)
 }
 
 function startCompensation(run: RunState, node: ActionNode, at: number): void {

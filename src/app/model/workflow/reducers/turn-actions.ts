@@ -38,6 +38,13 @@ export interface ClosedWait {
   readonly status: 'triggered' | 'cancelled'
 }
 
+/** A step with a compensation, whose branch has lost a race. It is reported again once `isDue` is true. */
+export interface LostStep {
+  readonly name: string
+  /** The branch has no open steps, so the compensation can start. */
+  readonly isDue: boolean
+}
+
 /** A value that the function has exposed with `ctx.publish`, so that callers can read it while the run goes on. */
 export interface PublishedValue extends SizedValue {
   readonly name: string
@@ -57,6 +64,9 @@ export interface TurnActions {
   readonly patches: string[]
   /** The steps that have lost a race. The function still receives their outcomes. */
   cancels?: string[]
+  lost?: LostStep[]
+  /** All waits of this round that have received a signal which the function has not seen so far. */
+  unseen?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
   /** Each update arrives as the outcome of a step that waits for it. These steps' update handlers have thrown. */

@@ -14,7 +14,8 @@ import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
-import { signalFor } from './inbox.js'
+import { keepUnseenSignals, signalFor } from './inbox.js'
+import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
 
 /** A run remembers the idempotency keys of this many signals, and the answers to this many updates. */
@@ -30,7 +31,10 @@ const CLOSED_WAITS_MAX = 20
 const REFUSALS_NAMED = 5
 
 export interface TurnEvent
-  extends Pick<TurnActions, 'cancels' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp'> {
+  extends Pick<
+    TurnActions,
+    'cancels' | 'lost' | 'unseen' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp'
+  > {
   readonly at: number
   /** The step whose outcome was delivered. */
   readonly node?: number
@@ -43,8 +47,11 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const { at, steps = [] } = turn
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
-  if (delivered !== undefined) deliver(run, delivered, { askedForNothing: steps.length === 0 })
+  keepUnseenSignals(run, turn.unseen ?? [], delivered)
+  const askedForNothing = steps.length === 0 && turn.lost === undefined
+  if (delivered !== undefined) deliver(run, delivered, { askedForNothing })
   addSteps(run, steps, { at, after: delivered?.name ?? null })
+  if (turn.lost !== undefined) markLostSteps(run, turn.lost)
   for (const name of turn.cancels ?? []) {
     const node = indexOf(run).named(name)
     if (node !== undefined) cancelStep(run, node, 'race')

@@ -118,7 +118,8 @@ export function childCauseOf(run: RunState, node: ChildrenNode, item: number): s
   // outside the run, and so cannot be read here.
   const list = inputValue(run, spec.inputs[0]!)
   const position = Array.isArray(list) ? occurrencesIn(list)[item] : `index ${item}`
-  return digest('item', roundCauseOf(run), node.name, execution, attempt, position)
+  const { roundCause, name } = node.leftBehind ?? { roundCause: roundCauseOf(run), name: node.name }
+  return digest('item', roundCause, name, execution, attempt, position)
 }
 
 /** Returns for each item how many equal ones precede it. */

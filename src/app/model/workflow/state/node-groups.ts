@@ -15,6 +15,7 @@
 import {
   type ActionNode,
   type Children,
+  type ChildrenNode,
   FUNCTION_NODE,
   type NodeState,
   type TransactionNode,
@@ -55,8 +56,9 @@ export const ACTION_GROUPS = {
    * The compensations that have not ended. It also has those that must be reopened, because the step that they undo has
    * succeeded after they were started or skipped.
    */
-  openCompensations: (node) =>
-    node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
+  openCompensations: isOpenCompensation,
+  /** The open compensations of the branches that have lost a race. They run although the run does not stop. */
+  loserCompensations: (node) => node.lostRace !== undefined && isOpenCompensation(node),
   compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
   /** The steps that may make the run stuck. steps/stuck.ts decides whether they do. */
   mayNeedRepair: (node) =>
@@ -110,6 +112,7 @@ export const TOTALS = {
   optionalSignals: ({ status, spec }) => status === 'pending' && spec.type === 'signal' && spec.onTimeout !== 'fail',
   /** The running children that need nothing more from their parent. A function's run can complete without them. */
   independentChildren: isIndependentChild,
+  outlivingRound: outlivesRound,
   begunCompensations: (node) => node.spec.compensates !== undefined && isActionNode(node) && !isUntouched(node),
   activeTransactions: (node) =>
     node.kind === 'transaction' && (node.isInDoubt || node.status === 'retrying' || node.status === 'waiting'),
@@ -158,6 +161,15 @@ export function requiredIntentOf(node: TransactionNode): TransactionNode['intent
 /** Whether some open children have yet to be told to stop or to retry. */
 export function hasOrders({ toStop, toRetry = [] }: Children): boolean {
   return toStop.length > 0 || toRetry.length > 0
+}
+
+/** Whether this step stays open when its function continues as new, because child runs can take any time. */
+export function outlivesRound(node: NodeState): node is ChildrenNode {
+  return node.kind === 'children' && isForwardStep(node) && node.status === 'running' && node.cancelReason === undefined
+}
+
+function isOpenCompensation(node: ActionNode): boolean {
+  return node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true)
 }
 
 function isQueued({ status, spec }: WorkerNode): boolean {

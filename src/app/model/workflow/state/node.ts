@@ -16,6 +16,7 @@
  * `child` step counts as a map with the single item 0.
  */
 
+import type { Priority } from '../../limit/types.js'
 import type { CancelReason, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../api/types.js'
 import { hasChildren, isAction, type NodeSpec } from '../graphs/graph.js'
 import type { ValueKey } from '../rows/large-values.js'
@@ -71,6 +72,11 @@ interface FunctionStep {
   outcomeEntry?: number
   /** The size of the value, if that was *spilled*: moved from the state to a row of the journal. */
   spilledBytes?: number
+  /**
+   * Set if the step's children were still open when the function continued as new. It has the step's own round, the
+   * cause of that round, and the name that the step had in it.
+   */
+  readonly leftBehind?: { readonly round: number; readonly roundCause: string; readonly name: string }
 }
 
 interface BaseAction extends BaseNode {
@@ -106,6 +112,11 @@ interface BaseAction extends BaseNode {
   resultIds?: string[]
   /** Another node undoes this one. */
   isCompensated?: true
+  /**
+   * Set on a step and on its compensations once its branch has lost a `ctx.race`, in the journal entry `entry`. The
+   * compensations are due when the branch has finished its cleanup.
+   */
+  lostRace?: { readonly entry: number; readonly isDue: boolean }
   /** This compensation is stuck because only an operator can find out whether there is anything to undo. */
   awaitsDecision?: true
   /**
@@ -163,6 +174,22 @@ export interface WaitNode extends BaseNode {
   expiredAt?: number
   /** How often a restart input has been set. */
   restarts?: number
+  /** Set once a graph's signal was sent, except by Holdfast 0.4. */
+  sent?: { readonly start?: JoinedStart }
+}
+
+/**
+ * A start with `reuseId` that has found an open run, and so has only delivered its signal. It is stored with that signal,
+ * and is carried out after all if the run ends without reading the signal.
+ */
+export interface JoinedStart {
+  readonly policy: 'ifEnded' | 'ifFailed'
+  /** Missing if it equals the run's input. */
+  readonly input?: { readonly value: unknown }
+  readonly fairnessKey?: string
+  readonly priority?: Priority
+  /** What this start counts toward the limit of the inbox. */
+  readonly bytes: number
 }
 
 export interface SizedValue {

@@ -25,12 +25,19 @@ import { assert } from '../../../../common/base/assert.js'
 import type { UseCounts } from '../../entity/rows.js'
 import type { Grant, LimitSpec, Position } from '../../limit/protocol.js'
 import type { Priority } from '../../limit/types.js'
-import type { Labels, RunStatus, StepError } from '../api/types.js'
+import type { DiscardedSignals, Labels, RunStatus, StepError } from '../api/types.js'
 import { isEdge, type NodeInput } from '../graphs/graph.js'
 import type { Versions } from '../graphs/versions.js'
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
-import { type ActionNode, FUNCTION_NODE, type NodeState, type SizedValue, type WorkerNode } from './node.js'
+import {
+  type ActionNode,
+  FUNCTION_NODE,
+  type JoinedStart,
+  type NodeState,
+  type SizedValue,
+  type WorkerNode,
+} from './node.js'
 import { hasValue, isActionNode, isSettled, runsOnWorker } from './status.js'
 
 /**
@@ -109,6 +116,9 @@ export interface QueuedSignal extends SizedValue, Address {
   readonly isEmpty?: true
   /** The id of an update. */
   readonly update?: string
+  readonly start?: JoinedStart
+  /** The signal was sent to an earlier run with this id, which has ended without reading it. */
+  readonly isInherited?: true
 }
 
 /** A value of `ctx.publish`. Its `version` is unique within the run. */
@@ -155,6 +165,18 @@ export interface FunctionState {
   /** The inbox, oldest first. */
   signals: QueuedSignal[]
   signalKeys?: SignalKey[]
+  /** How many signals the run has inherited from its predecessor. */
+  inheritedCount?: number
+  /**
+   * The signals that have left the inbox for waits which the function has not awaited, such as the loser of a
+   * `Promise.race`. They count as unread if the run ends like this.
+   */
+  unseen?: { readonly step: string; readonly signal: QueuedSignal }[]
+  /**
+   * The function would have ended on the outcome of `node`, so the signals that had come by `until` are delivered before
+   * any outcome. `count` says how often that outcome has been put off.
+   */
+  offer?: { readonly node: number; readonly until: number; readonly count: number }
   /** The ids and data hashes of the updates that have no answer yet, and of the last few that have one. */
   openUpdates: SignalKey[]
   answeredUpdates: SignalKey[]
@@ -241,6 +263,10 @@ export interface RunState {
   permitSerial?: number
   /** The last report to the parent, if it said that this run is stuck. */
   reported?: StuckReport
+  /** The signals that no run will read, apart from those that are still in the inbox. */
+  discarded?: DiscardedSignals
+  /** The unread signals must not start a successor, because the run was cancelled or that start has failed. */
+  hasNoSuccessor?: true
 }
 
 /** The state of the entity that holds a run. It is empty until the run is started. */
@@ -260,6 +286,8 @@ export interface Predecessor {
    * `cause`. So a run that is started again with the same id and input gets new idempotency keys.
    */
   readonly inputs: UseCounts
+  /** The signals that this run and earlier ones have discarded. The start of the next run moves them there. */
+  readonly discarded?: DiscardedSignals
 }
 
 /** Returns a run's nodes in the order of their numbers. */
@@ -379,6 +407,7 @@ export function setRunStatus(run: RunState, status: RunStatus, at: number): void
 /** Prepares a run that may have completed for more work. */
 export function reopen(run: RunState, at: number): void {
   const isCompleted = run.status === 'completed'
+  delete run.hasNoSuccessor
   if (isCompleted && run.limits !== undefined) run.isWaiting = true
   // The time during which the run had its result does not count toward its timeout.
   const resultAt = run.function?.returnedAt ?? (isCompleted ? run.updatedAt : at)

@@ -83,13 +83,14 @@ export function noteLateResult(run: RunState, step: number, item?: number): bool
 
 /**
  * Whether the run's parent can leave a late result of this step alone. That is so in two cases. The step is itself a
- * compensation, which is never undone. Or this run is stopping or has stopped, and has its own compensation for the
- * step.
+ * compensation, which is never undone. Or this run has its own compensation for the step, and runs it, because the run
+ * is stopping or has stopped, or because the step has lost a race.
  */
 export function handlesLateResult(run: RunState, step: number): boolean {
   const node = nodeAt(run, step)
   if (node.spec.compensates !== undefined) return true
-  return stopOf(run) !== undefined && run.status !== 'terminated' && hasCompensation(node)
+  const isUndoing = stopOf(run) !== undefined || (node.kind !== 'wait' && node.lostRace !== undefined)
+  return isUndoing && run.status !== 'terminated' && hasCompensation(node)
 }
 
 /** Whether a compensation has been started or skipped. */

@@ -73,6 +73,7 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
   const hasEnded = isSettled(node) || (node.cancelReason !== undefined && isStuckUndoing(node))
   if (!hasEnded) return
   if (node.cancelReason === 'race') warnIfSucceeded(run, node)
+  if (node.leftBehind !== undefined) return closeLeftBehind(run, node)
   if (state.phase.name === 'closed') return closeStep(run, node, 'abandoned')
   node.delivery = 'ready'
   touch(node)
@@ -80,11 +81,20 @@ export function collectOutcome(run: FunctionRun, node: NodeState, at: number): v
   state.wakeups++
 }
 
+/** The round that asked for the step is over. Unlike an abandoned outcome, this one is not delivered after a restart either. */
+function closeLeftBehind(run: FunctionRun, node: NodeState): void {
+  const hasFailedByItself = isActionNode(node) && node.status === 'failed' && node.cancelReason === undefined
+  if (hasFailedByItself)
+    warn(run, `the step ${node.name} failed after its round had ended: ${stepErrorOf(node).message}`)
+  closeStep(run, node, 'delivered')
+}
+
 /** Makes a failure final, so that the function receives it instead of waiting for a repair. */
 function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
   // The step has succeeded, and only its result could not be stored. If the function got an error, its `catch` block
   // would assume that the work was not done. So the step waits for a repair instead.
-  if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
+  const isAwaited = run.function.phase.name !== 'closed' && node.leftBehind === undefined
+  if (node.isResultLost && node.status === 'stuck' && isAwaited) return
   if (node.status === 'stuck') setStatus(node, 'failed', at)
   if (node.status === 'skipped') failSkipped(run, node, at)
 }
@@ -120,7 +130,8 @@ export function cancelStep(run: FunctionRun, node: NodeState, reason: CancelReas
 }
 
 function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
-  if (!isActionNode(node)) return
+  // A step with `lostRace` is undone by its compensation.
+  if (!isActionNode(node) || node.lostRace !== undefined) return
   if (node.status === 'completed' || node.isResultLost || childrenOf(node)?.completed)
     warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
 }

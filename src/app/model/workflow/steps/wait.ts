@@ -8,11 +8,13 @@ import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from '../state/node.js'
 import { downstreamOf, type RunState, reopen } from '../state/run.js'
 import { holdsValue, runsOnWorker, setStatus } from '../state/status.js'
+import { joinDiscarded, listDiscarded } from '../state/unread-signals.js'
 import { type NodeEvent, resetAction } from './action.js'
 
 export const waitEvents = {
   /** A graph's signal was sent. It stays pending until its inputs are ready, and until `dueAt` if that is set. */
-  signaled(node: WaitNode, e: NodeEvent & SizedValue & { dueAt?: number }): void {
+  signaled(node: WaitNode, e: NodeEvent & SizedValue & Pick<WaitNode, 'sent'> & { dueAt?: number }): void {
+    if (e.sent !== undefined) node.sent = e.sent
     setStatus(node, 'pending', e.at, e)
     node.dueAt = e.dueAt ?? null
   },
@@ -44,6 +46,13 @@ export function advanceWait(node: WaitNode, at: number): void {
 /** Ends a wait whose time has run out. A sleep has then succeeded, while a wait for a signal is skipped. */
 export function expireWait(node: WaitNode, at: number): void {
   setStatus(node, node.spec.type === 'timer' ? 'triggered' : 'skipped', at)
+}
+
+/** Call this before a graph skips a wait. If the signal has come already, it is listed as discarded. */
+export function discardSentSignal(run: RunState, node: WaitNode): void {
+  if (node.sent === undefined || !holdsValue(node)) return
+  const { name, value, updatedAt: at } = node
+  run.discarded = joinDiscarded(run.discarded, listDiscarded([{ name, value, at, reason: 'skipped' }]))
 }
 
 /** Makes a node as if it had never started, so that it gets new idempotency keys and children. */

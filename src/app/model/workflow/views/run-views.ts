@@ -46,6 +46,7 @@ import {
   runsOnWorker,
 } from '../state/status.js'
 import { problemOf } from '../state/step-problems.js'
+import { divideUnreadSignals } from '../state/unread-signals.js'
 import { childId, uncertainItemsToUndo, undoneMapOf } from '../steps/children.js'
 import { descendantCauseOf, describeCause, stuckChildren, stuckReportOf } from '../steps/stuck.js'
 
@@ -118,7 +119,8 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       priority: run.priority,
       waitingFor: awaitedLimitOf(run, WHOLE_RUN),
       round: run.function?.round,
-      unreadSignals: run.function?.signals.map(({ name, value }) => ({ name, value })),
+      unreadSignals: shownUnreadSignals(run),
+      discardedSignals: run.discarded,
       warnings: warnings.length > 0 ? warnings : undefined,
       published:
         published.length > 0 ? Object.fromEntries(published.map(({ name, value }) => [name, value])) : undefined,
@@ -128,6 +130,15 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
     }),
     nodes,
   }
+}
+
+function shownUnreadSignals(run: RunState): RunGraph['unreadSignals'] {
+  const { passedOn, left } = divideUnreadSignals(run)
+  const shown = [
+    ...left.map(({ name, value }) => ({ name, value })),
+    ...passedOn.map(({ name, value }) => ({ name, value, awaitsSuccessor: true as const })),
+  ]
+  return run.function === undefined && shown.length === 0 ? undefined : shown
 }
 
 export function nodeOf(run: RunState, node: NodeState): GraphNode {
@@ -184,7 +195,8 @@ function actionFieldsOf(run: RunState, node: ActionNode): Partial<GraphNode> {
 function shownStatusOf(run: RunState, node: NodeState): GraphNode['status'] {
   if (isFunctionNode(run, node)) return functionStatusOf(run, node)
   // Unused compensations stay pending in the state, because a restart can reopen the run.
-  if (node.spec.compensates !== undefined && hasResult(run)) return 'skipped'
+  const isUnused = isActionNode(node) && node.spec.compensates !== undefined && node.lostRace === undefined
+  if (isUnused && hasResult(run)) return 'skipped'
   return isInDoubt(node) ? 'running' : node.status
 }
 
@@ -233,6 +245,8 @@ const BOOKKEEPING_EVENTS = [
   'spilled',
   'failureSpilled',
   'intentChanged',
+  'signalsOffered',
+  'signalsInherited',
 ] as const
 
 /** The events that the history leaves out. */

@@ -16,7 +16,8 @@ import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/
 import { genericWorkflow } from '../../../model/workflow/definitions/definition.js'
 import { isLargeValue, parseValueKey, type ValueKey } from '../../../model/workflow/rows/large-values.js'
 import { RunFormatError } from '../../../model/workflow/rows/run-format.js'
-import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import { nodesOf, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { isSettled } from '../../../model/workflow/state/status.js'
 import { readTail } from '../../base/log.js'
 import type { ValueStorage } from './storage.js'
 
@@ -86,9 +87,13 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
 
 /**
  * Whether the run is done with the values of `round`. The values of the previous round may be the current round's
- * input.
+ * input. A round also counts as current while children that it has left behind are open.
  */
 function hasDropped(run: RunState, round: number): boolean {
+  const openRounds = nodesOf(run).flatMap((node) =>
+    node.leftBehind && !isSettled(node) ? [node.leftBehind.round] : [],
+  )
+  if (openRounds.includes(round) || openRounds.includes(round + 1)) return false
   return round < (run.function?.round ?? 0) - 1
 }
 

@@ -74,7 +74,7 @@ const UNWINDING_MARK = '#unwinding'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
-type TurnList = 'cancels' | 'closes' | 'answers' | 'rejects' | 'published' | 'warnings'
+type TurnList = 'cancels' | 'lost' | 'unseen' | 'closes' | 'answers' | 'rejects' | 'published' | 'warnings'
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -263,6 +263,7 @@ export class Execution implements ContextTarget {
     // The hash is computed from the values themselves, so it does not depend on which of them are stored apart.
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
     const scope = this.scopes.current
+    if (compensated !== undefined) this.scopes.addCompensated(compensated, this.#open.get(compensated)?.scope ?? scope)
     const spec: NodeSpec = {
       inputs: held.map((value) => ({ value })),
       ...partial,
@@ -343,7 +344,7 @@ export class Execution implements ContextTarget {
     if (ignored !== undefined) throw invalid(ignored)
     if (this.handlers.running > 0)
       throw invalid(
-        'a handler is still running, and the next round would miss what it does; first await ctx.condition(() => ctx.allHandlersFinished)',
+        'a handler is still running, and the next round would miss what it does; first remove the handlers, with the functions that onSignal and onUpdate have returned, and await ctx.condition(() => ctx.allHandlersFinished)',
       )
     this.#continuation = this.#endingWith('continued', 'the input', input)
     return this.#continuation
@@ -420,6 +421,8 @@ export class Execution implements ContextTarget {
     if (this.ending === null && this.#open.size === 0)
       this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
     if (this.ending !== null && this.#hasCleanup) turn.isCleaningUp = true
+    for (const step of this.scopes.takeLostSteps((branch) => this.#open.hasStepsIn(branch))) this.#record('lost', step)
+    for (const wait of this.#open.unseenWaits()) this.#record('unseen', wait)
     if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
     if (this.#recorded === null) this.#publish()
     else this.publications.replay()
@@ -640,7 +643,10 @@ export class Execution implements ContextTarget {
     this.#stepCount++
     if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
     const problem = `the function has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
-    throw invalid(`${problem}; return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`)
+    const advice = 'return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true'
+    const handlerAdvice =
+      this.handlers.running > 0 ? ', and remove the handlers before you wait for them to finish' : ''
+    throw invalid(`${problem}; ${advice}${handlerAdvice}`)
   }
 }
 

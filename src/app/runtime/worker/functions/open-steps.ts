@@ -3,7 +3,7 @@ import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graphs
 import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/steps/function-steps.js'
-import type { Scope } from './scopes.js'
+import type { Branch, Scope } from './scopes.js'
 import type { StepPromise } from './step-promise.js'
 
 const BRANCH_ADVICE =
@@ -39,6 +39,8 @@ export class OpenSteps {
   readonly #lastReceivers = new Map<string, OpenStep>()
   /** The waits that nothing had awaited when they received their signals. */
   readonly #unawaited: OpenStep[] = []
+  /** The waits that have received a signal which the function had not seen at the end of the last turn, or since. */
+  #unseen: OpenStep[] = []
   /** The warnings for the steps that had no handler when they failed. The function may still await them. */
   readonly #failures: { readonly promise: StepPromise; readonly warning: string }[] = []
 
@@ -61,6 +63,19 @@ export class OpenSteps {
     return this.#byName.get(name)
   }
 
+  /** Whether a branch has open steps, such as those of its cleanup. A handler only listens, and does not count. */
+  hasStepsIn(branch: Branch): boolean {
+    for (const { spec, scope } of this.#byName.values())
+      if (spec.type !== 'handler' && scope.enclosing.includes(branch)) return true
+    return false
+  }
+
+  /** Returns the names of the waits whose signals the function has not seen. Call it at the end of each turn. */
+  unseenWaits(): string[] {
+    this.#unseen = this.#unseen.filter(({ promise }) => promise.isIgnored || !promise.isHandled)
+    return this.#unseen.map(({ name }) => name)
+  }
+
   add(step: OpenStep): void {
     if (takesSignals(step) && !step.isCancelled) this.#listen(step)
     this.#byName.set(step.name, step)
@@ -73,6 +88,7 @@ export class OpenSteps {
     if (!takesSignals(step) || step.isCancelled) return
     this.#listeners.delete(addressOfWait(step.spec))
     if (hasSignal && !step.promise.isHandled) this.#unawaited.push(step)
+    if (hasSignal) this.#unseen.push(step)
     if (hasSignal) this.#lastReceivers.set(addressOfWait(step.spec), step)
   }
 

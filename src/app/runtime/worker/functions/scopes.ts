@@ -6,6 +6,7 @@
  * A scope follows the async context, so it includes the steps of helper functions, whichever `ctx` they use.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { LostStep } from '../../../model/workflow/reducers/turn-actions.js'
 
 export interface Branch {
   /** The names of its open steps, including the steps of nested branches. */
@@ -16,17 +17,20 @@ export interface Branch {
    * asking.
    */
   refusals: number
+  /** The steps in it that must be undone if it loses, and whether the run has been told of that loss. */
+  readonly compensated: { readonly name: string; isReported: boolean }[]
 }
 
 export interface Scope {
   /** The branches that can cancel this code: all around it, up to the nearest `ctx.nonCancellable`. */
   readonly branches: readonly Branch[]
+  /** All branches around this code. If one of them loses, the code's steps are compensated. */
+  readonly enclosing: readonly Branch[]
   /** Whether the code goes on when the run is cancelled. */
   readonly isNonCancellable: boolean
 }
 
-const ROOT: Scope = { branches: [], isNonCancellable: false }
-const SHIELDED: Scope = { branches: [], isNonCancellable: true }
+const ROOT: Scope = { branches: [], enclosing: [], isNonCancellable: false }
 const scopeStorage = new AsyncLocalStorage<{ readonly owner: Scopes; readonly scope: Scope }>()
 
 export function lostBranchOf({ branches }: Scope): Branch | undefined {
@@ -37,6 +41,8 @@ export function lostBranchOf({ branches }: Scope): Branch | undefined {
 export class Scopes {
   /** The number of calls of `nonCancellable` that have not ended. */
   shieldedCalls = 0
+  /** The branches that have lost, and may have steps whose compensations are not due yet. */
+  readonly #losers = new Set<Branch>()
   readonly #cancel: (steps: readonly string[]) => void
 
   constructor(cancel: (steps: readonly string[]) => void) {
@@ -50,7 +56,7 @@ export class Scopes {
   }
 
   nonCancellable(body: () => unknown): Promise<unknown> {
-    const outcome = this.#run(SHIELDED, body)
+    const outcome = this.#run({ branches: [], enclosing: this.current.enclosing, isNonCancellable: true }, body)
     this.shieldedCalls++
     return outcome.finally(() => this.shieldedCalls--)
   }
@@ -62,14 +68,42 @@ export class Scopes {
   async race(bodies: readonly (() => unknown)[]): Promise<unknown> {
     const outer = this.current
     const entrants = bodies.map((body) => {
-      const branch: Branch = { steps: new Set(), hasLost: false, refusals: 0 }
-      return { branch, outcome: this.#run({ ...outer, branches: [...outer.branches, branch] }, body) }
+      const branch: Branch = { steps: new Set(), hasLost: false, refusals: 0, compensated: [] }
+      const scope = { ...outer, branches: [...outer.branches, branch], enclosing: [...outer.enclosing, branch] }
+      return { branch, outcome: this.#run(scope, body) }
     })
     const winner = await Promise.race(entrants.map((each) => Promise.allSettled([each.outcome]).then(() => each)))
     const losers = entrants.filter((each) => each !== winner)
-    for (const { branch } of losers) branch.hasLost = true
+    for (const { branch } of losers) {
+      branch.hasLost = true
+      this.#losers.add(branch)
+    }
     this.#cancel(losers.flatMap(({ branch }) => [...branch.steps]))
     return winner.outcome
+  }
+
+  /** Notes that a step has a compensation. */
+  addCompensated(name: string, { enclosing }: Scope): void {
+    for (const branch of enclosing) {
+      branch.compensated.push({ name, isReported: false })
+      if (branch.hasLost) this.#losers.add(branch)
+    }
+  }
+
+  /** Returns what the run has yet to learn about the compensated steps of losers. Call it at the end of each turn. */
+  takeLostSteps(hasOpenSteps: (branch: Branch) => boolean): LostStep[] {
+    const lost: LostStep[] = []
+    for (const branch of this.#losers) {
+      const isDue = branch.compensated.length === 0 || !hasOpenSteps(branch)
+      for (const step of branch.compensated) {
+        if (isDue || !step.isReported) lost.push({ name: step.name, isDue })
+        step.isReported = true
+      }
+      if (!isDue) continue
+      branch.compensated.length = 0
+      this.#losers.delete(branch)
+    }
+    return lost
   }
 
   #run(scope: Scope, body: () => unknown): Promise<unknown> {

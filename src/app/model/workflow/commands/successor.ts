@@ -1,0 +1,69 @@
+/**
+ * Passes the unread signals of a run on to its *successor*, the next run with the same id (decision 0191).
+ *
+ * A start with a signal and `reuseId` *joins* the id's run if that is open, and otherwise replaces it. Its sender cannot
+ * know whether the run is about to end. So a start that joins is stored with its signal, and is carried out if the run
+ * ends without reading that signal.
+ */
+
+import { HandlerContext } from '../../entity/context.js'
+import { isEqualValue } from '../../entity/equality.js'
+import type { RunOptions } from '../api/types.js'
+import { isSuccessorDue } from '../effects/successor.js'
+import { type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { describeLargeValue, isLargeValue } from '../rows/large-values.js'
+import { isReusableId } from '../state/causes.js'
+import type { JoinedStart } from '../state/node.js'
+import type { RunState } from '../state/run.js'
+import { sizeOf } from '../state/sizes.js'
+import { divideUnreadSignals, type SignalWithStart } from '../state/unread-signals.js'
+import { commands } from './commands.js'
+import { replace } from './id-reuse.js'
+
+/** Returns what to store of a start that joins the current run, or undefined if that start allows no successor. */
+export function joinedStartOf(ctx: RunContext, input: unknown, options: RunOptions): JoinedStart | undefined {
+  const { reuseId: policy = 'never', fairnessKey, priority } = options
+  if (policy === 'never' || !isReusableId(ctx.id)) return undefined
+  if (isLargeValue(input)) {
+    const problem = `${ctx.id} is open, and cannot keep this input ${describeLargeValue(input)} in case it ends without reading the signal`
+    throw rejection('INVALID_STATE', `${problem}; put the data into a bucket and pass its key, or leave out reuseId`)
+  }
+  const start = {
+    policy,
+    ...(!isEqualValue(input, requireRun(ctx).input) && { input: { value: input } }),
+    ...(fairnessKey && { fairnessKey }),
+    ...(priority && { priority }),
+  }
+  return { ...start, bytes: sizeOf('the input', start) }
+}
+
+/**
+ * Replaces the run that started at `startedAt`, and gives its signals to the new one, all in one commit. It does nothing
+ * if the request is out of date, because it was delivered before, or because an operator has restarted the run since.
+ */
+export function startSuccessor(
+  ctx: RunContext,
+  startedAt: number,
+  startRoot: (input: unknown, options: RunOptions) => void,
+): void {
+  const run = requireRun(ctx)
+  const sender = HandlerContext.senderOf(ctx)
+  // The replies to other messages would reach the successor's steps. The run asks again once they have come.
+  const hasOtherMessages = sender.outboxBytes > sender.waitingBytes(sender.definition.type, ctx.id)
+  if (run.startedAt !== startedAt || !isSuccessorDue(run) || hasOtherMessages) return
+  const { passedOn, left } = divideUnreadSignals(run)
+  const { input = { value: run.input }, fairnessKey, priority } = passedOn[0]!.start
+  replace(ctx, run, left)
+  // A start can join a run only if it names that run's owner, and no labels that the run lacks.
+  startRoot(input.value, { fairnessKey, priority, owner: run.owner, labels: run.labels })
+  inheritSignals(ctx, passedOn, run)
+}
+
+function inheritSignals(ctx: RunContext, signals: readonly SignalWithStart[], predecessor: RunState): void {
+  if (requireRun(ctx).function === undefined) {
+    for (const { name, value, isEmpty = false } of signals) commands.signal(ctx, { name }, { value, isEmpty })
+    return
+  }
+  ctx.emit('signalsInherited', { count: signals.length, keys: predecessor.function?.signalKeys ?? [] })
+  for (const signal of signals) ctx.emit('signalQueued', { ...signal, at: ctx.nowMs, isInherited: true })
+}

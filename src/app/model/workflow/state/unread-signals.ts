@@ -1,0 +1,83 @@
+/**
+ * Accounts for the signals that a run has acknowledged and not read (decision 0191). When the run ends, each of them goes
+ * to a *successor*, the next run with the same id, or stays visible as *discarded*.
+ */
+
+import { encode } from '../../entity/values.js'
+import type { DiscardedSignal, DiscardedSignals } from '../api/types.js'
+import type { JoinedStart, WaitNode } from './node.js'
+import { dependentsOf, isFinished, nodesOf, type QueuedSignal, type RunState, stopOf } from './run.js'
+import { holdsValue } from './status.js'
+
+/** A run keeps this many of its discarded signals, and counts the older ones. */
+const DISCARDED_MAX = { signals: 100, bytes: 64 * 1024, valueBytes: 16 * 1024 }
+
+/** Why a signal was discarded, for the CLI and the console. */
+export const DISCARD_REASONS: Readonly<Record<DiscardedSignal['reason'], string>> = {
+  replaced: 'unread by an earlier run',
+  restarted: 'forgotten by a restart',
+  skipped: 'its wait was skipped',
+}
+
+/** A signal whose start would have replaced the run, had it come after the run's end. */
+export interface SignalWithStart extends QueuedSignal {
+  readonly start: JoinedStart
+}
+
+/** Returns the signals that the run has not read, oldest first. An open graph has none, because its steps show them. */
+export function unreadSignalsOf(run: RunState): readonly QueuedSignal[] {
+  const hasEnded = isFinished(run.status)
+  if (run.function === undefined) return hasEnded ? unusedSignalsOfGraph(run) : []
+  const { unseen = [], signals } = run.function
+  return hasEnded ? [...unseen.map(({ signal }) => signal), ...signals] : signals
+}
+
+function unusedSignalsOfGraph(run: RunState): QueuedSignal[] {
+  return nodesOf(run).flatMap((node) => {
+    if (node.kind !== 'wait' || node.spec.type !== 'signal' || !holdsValue(node) || isUsed(run, node)) return []
+    const { name, value, bytes, updatedAt: at, sent } = node
+    return [{ name, value, bytes, at, ...sent }]
+  })
+}
+
+function isUsed(run: RunState, { status, number }: WaitNode): boolean {
+  if (status !== 'triggered') return false
+  return run.status === 'completed' || dependentsOf(run, number).some(({ startedAt }) => startedAt !== undefined)
+}
+
+/** Divides the unread signals into those that go to a successor, and those that stay with this run. */
+export function divideUnreadSignals(run: RunState): { passedOn: SignalWithStart[]; left: QueuedSignal[] } {
+  const unread = unreadSignalsOf(run)
+  // If the run has read none of the signals that it has inherited, its successor would not either, and so on for ever.
+  const hasReadInherited = unread.filter(({ isInherited }) => isInherited).length < (run.function?.inheritedCount ?? 0)
+  const isPassedOn = (signal: QueuedSignal): signal is SignalWithStart =>
+    signal.start !== undefined && allowsSuccessor(run, signal.start) && (hasReadInherited || !signal.isInherited)
+  return { passedOn: unread.filter(isPassedOn), left: unread.filter((signal) => !isPassedOn(signal)) }
+}
+
+/** Whoever cancels or terminates a run wants the work to stop, so such a run has no successor. */
+function allowsSuccessor(run: RunState, { policy }: JoinedStart): boolean {
+  if (run.hasNoSuccessor || stopOf(run)?.status === 'cancelled') return false
+  return run.status === 'failed' || (run.status === 'completed' && policy === 'ifEnded')
+}
+
+/** Makes a list of discarded signals, within `DISCARDED_MAX`. `total` may include older ones that are not given. */
+export function listDiscarded(signals: readonly DiscardedSignal[], total = signals.length): DiscardedSignals {
+  const last: DiscardedSignal[] = []
+  let bytes = 0
+  for (const signal of signals.slice(-DISCARDED_MAX.signals).reverse()) {
+    const { value, ...withoutValue } = signal
+    const fits = encode([value]).length <= DISCARDED_MAX.valueBytes
+    const kept = fits ? signal : { ...withoutValue, isTruncated: true }
+    bytes += encode(kept).length
+    if (bytes > DISCARDED_MAX.bytes) break
+    last.unshift(kept)
+  }
+  return { total, last }
+}
+
+/** Appends one list of discarded signals to another. */
+export function joinDiscarded(earlier: DiscardedSignals | undefined, later: DiscardedSignals): DiscardedSignals {
+  const { total = 0, last = [] } = earlier ?? {}
+  return listDiscarded([...last, ...later.last], total + later.total)
+}
