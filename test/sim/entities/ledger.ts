@@ -1,4 +1,5 @@
 import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
+import { INDEX_TAG } from '../../../src/app/model/entity/indexes/rows.js'
 import {
   type DeadLetterMessage,
   type EntityKey,
@@ -78,7 +79,7 @@ export class Ledger {
     const key = decodeKey(stored) as RowKey
     const shard = shardOfRow(key)
     const [, id, ...rest] = key as [unknown, (string | [string])?, ...RowKey]
-    if (shard.type === undefined) return
+    if (shard.type === undefined || (shard.number as unknown) === INDEX_TAG) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!
     if (id === undefined) this.shardRecords.push(records.map((record) => decode<ShardRecord>(record.value!)))

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { defineApp, entity, expose, exposeList, type HttpHandlerOptions } from '../../../../src/app/index.js'
+import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import type { AppLimits } from '../../../../src/app/model/entity/limits.js'
 import { ListReader } from '../../../../src/app/runtime/host/lists/list-reader.js'
 import type { Client } from '../../../../src/browser/index.js'
@@ -189,6 +190,17 @@ describe('a watched list', () => {
       await site.postAndWait(9, { rank: 0 })
       await site.postAndWait(1, { rank: 6.5 })
       expect(reader.seen.slice(2)).toEqual(['5 9 8 7 6 4', '5 8 7 6 4', '5 8 7 1 6 4'])
+    }))
+
+  it('shows a row that moves to another range of the store in one step', () =>
+    withSite({}, async (site) => {
+      const { app, cluster } = site.fixture
+      const { id } = await app.index(Post, 'byRank').status()
+      for (const rank of [6, 99])
+        await cluster.db.cluster.split(indexKeys.entry({ app: 'test', type: 'post' }, id, 'main', rank))
+      const reader = await site.reader().loadMore()
+      for (const rank of [20, 5, 20]) await site.postAndWait(5, { rank })
+      expect(reader.seen.slice(2)).toEqual(['5 9 8 7 6 4', '9 8 7 6 5 4', '5 9 8 7 6 4'])
     }))
 
   it('never has less than a page while more rows follow', () =>
