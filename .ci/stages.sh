@@ -19,10 +19,10 @@ stage() {
 }
 
 # background_stage NAME BUDGET_SECONDS COMMAND...
-# Such stages run beside the others at a low priority, and so use the cores that those leave idle. They may run ten
+# Such stages run beside the others at a low priority, and so use the cores that those leave idle. They may run several
 # times slower than usual, so they must not depend on real time.
 background_stage() {
-  stage "$1" "$2" nice -n 10 "${@:3}"
+  stage "$1" "$2" nice -n 5 "${@:3}"
   lanes[${#lanes[@]} - 1]=background
 }
 
