@@ -81,7 +81,7 @@ export async function connect(
     throw withNextStep(credentials.certs === undefined ? withTlsHint(error) : error, endpoints)
   }
   const addresses = () => core.addresses
-  const auth = new AuthConnection(dialer, addresses)
+  const auth = new AuthConnection(dialer, core)
   const db = new HoldfastClient(core, codec, auth)
   connections.set(db.auth, { copyVersion: COPY_VERSION, credentials, dialerOptions, core, auth, addresses })
   return db

@@ -150,6 +150,11 @@ export class ClientCore {
     return this.#dispatcher.links.addresses
   }
 
+  /** Whether the node at one of `addresses` has stopped responding, while another one responds. */
+  isDown(address: string): boolean {
+    return this.#dispatcher.links.isDown(address)
+  }
+
   /** The highest version in any reply: at or above everything that this client wrote or read. */
   get seen(): Version {
     return this.#dispatcher.seen

@@ -49,7 +49,13 @@ async function confinedTo(endpoint: string, certName: string) {
   }
   const ports = { connector, limits, clock: realClock, random: realRandom, newSessionId }
   const core = new ClientCore({ ...ports, endpoints: [endpoint], defaultTimeoutMs: 60_000 })
-  const db = new HoldfastClient(core, 'msgpack', new AuthConnection(dialer, () => core.addresses.map(firewall)))
+  const nodes = {
+    get addresses() {
+      return core.addresses.map(firewall)
+    },
+    isDown: () => false,
+  }
+  const db = new HoldfastClient(core, 'msgpack', new AuthConnection(dialer, nodes))
   fixture.onCleanup(() => db.close())
   return db
 }

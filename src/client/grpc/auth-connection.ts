@@ -20,6 +20,18 @@ const PAUSE_MS = 50
  * connection, so a slow TLS handshake would otherwise be restarted forever.
  */
 const OPENING_MS = 2_500
+/** How often a call checks whether its node has been found to be down. */
+const CHECK_INTERVAL_MS = 250
+/** For this long after it has failed a call, a node is used only if all others have failed one too. */
+const AVOID_MS = 10_000
+
+/** What a client knows about the nodes from its other connections, which have keepalives. */
+export interface KnownNodes {
+  /** Responsive nodes come first. */
+  readonly addresses: readonly string[]
+  /** Whether this node has stopped responding, while another one responds. */
+  isDown(address: string): boolean
+}
 
 interface Channel {
   readonly address: string
@@ -32,14 +44,15 @@ interface Channel {
  */
 export class AuthConnection implements AuthPort {
   readonly #dialer: Dialer
-  readonly #addresses: () => readonly string[]
+  readonly #nodes: KnownNodes
+  /** When each node last failed a call. */
+  readonly #failedAtMs = new Map<string, number>()
   #channel: Channel | null = null
-  #rotation = 0
   #isClosed = false
 
-  constructor(dialer: Dialer, addresses: () => readonly string[]) {
+  constructor(dialer: Dialer, nodes: KnownNodes) {
     this.#dialer = dialer
-    this.#addresses = addresses
+    this.#nodes = nodes
   }
 
   async call<Name extends AuthMethod>(
@@ -51,10 +64,12 @@ export class AuthConnection implements AuthPort {
     for (const untilMs = performance.now() + timeoutMs; !this.#isClosed; await sleep(PAUSE_MS)) {
       const channel = this.#connection()
       const leftMs = Math.max(untilMs, channel.sinceMs + OPENING_MS) - performance.now()
+      const down = new AbortController()
+      const monitor = setInterval(() => this.#nodes.isDown(channel.address) && down.abort(), CHECK_INTERVAL_MS)
       try {
-        return await callOn(channel.client, channel.address, { ...call, timeoutMs: leftMs })
+        return await callOn(channel.client, channel.address, { ...call, timeoutMs: leftMs, signal: down.signal })
       } catch (thrown) {
-        const error = thrown as HoldfastError
+        const error = down.signal.aborted ? nodeDownError(channel.address) : (thrown as HoldfastError)
         // 'node' means that the node replied with this error, and 'call' that the request may have been sent but got no
         // reply.
         const who = failureSource(error)
@@ -66,6 +81,8 @@ export class AuthConnection implements AuthPort {
           throw new HoldfastError('OUTCOME_UNKNOWN', `may have been applied: ${error.message}`, { cause: error })
         }
         if (performance.now() + 2 * PAUSE_MS >= untilMs) throw error
+      } finally {
+        clearInterval(monitor)
       }
     }
     throw new HoldfastError('CANCELLED', 'the client is closed')
@@ -77,18 +94,31 @@ export class AuthConnection implements AuthPort {
   }
 
   #connection(): Channel {
+    if (this.#channel !== null && this.#nodes.isDown(this.#channel.address)) this.#disconnect()
     if (this.#channel !== null) return this.#channel
-    const addresses = this.#addresses()
-    const address = addresses[this.#rotation % addresses.length]!
-    this.#rotation++
+    const address = this.#chooseAddress()
     this.#channel = { address, client: this.#dialer.client(address), sinceMs: performance.now() }
     return this.#channel
   }
 
-  #disconnect(): void {
-    const { client } = this.#channel ?? {}
-    this.#channel = null
-    // Close only after concurrent calls have failed with their own errors, which show whether they were sent.
-    setImmediate(() => client?.close())
+  /** Returns the first node that has not failed recently, or else the one whose failure is oldest. */
+  #chooseAddress(): string {
+    const forgottenMs = performance.now() - AVOID_MS
+    const failedAtMs = (address: string) => Math.max(forgottenMs, this.#failedAtMs.get(address) ?? forgottenMs)
+    const candidates = this.#nodes.addresses.filter((address) => !this.#nodes.isDown(address))
+    return candidates.sort((a, b) => failedAtMs(a) - failedAtMs(b))[0]!
   }
+
+  #disconnect(): void {
+    if (this.#channel === null) return
+    const { address, client } = this.#channel
+    this.#channel = null
+    this.#failedAtMs.set(address, performance.now())
+    // Close only after concurrent calls have failed with their own errors, which show whether they were sent.
+    setImmediate(() => client.close())
+  }
+}
+
+function nodeDownError(address: string): HoldfastError {
+  return new HoldfastError('UNAVAILABLE', `${address}: the node has stopped responding`)
 }

@@ -87,11 +87,19 @@ export class LinkPool {
 
   /** The addresses of all endpoints and known nodes, responsive ones first. Omits those that need forwarding. */
   get addresses(): readonly string[] {
-    const rank = ({ state, isSilent }: NodeLink) => (state === 'open' && !isSilent ? 0 : 1)
+    const rank = (link: NodeLink) => (isResponsive(link) ? 0 : 1)
     return this.#known()
       .filter((link) => !this.#isForwarded(link))
       .sort((a, b) => rank(a) - rank(b))
       .map(({ address }) => address)
+  }
+
+  /** Whether the node at one of `addresses` has stopped responding, while another one responds. */
+  isDown(address: string): boolean {
+    const link = this.#byAddress.get(address)
+    if (link === undefined) return false
+    const hasFailed = link.isSilent || link.lastError !== null || this.#isForwarded(link)
+    return hasFailed && this.#known().some((other) => isResponsive(other) && !this.#isForwarded(other))
   }
 
   get hasOpen(): boolean {
@@ -215,4 +223,8 @@ function describeLink({ address, isSilent, lastError, state }: NodeLink): string
   if (lastError === null) return `${address} (${state === 'idle' ? 'not tried' : 'no answer yet'})`
   // Many messages begin with the address, which is printed already.
   return `${address} (${lastError.message.replace(`${address}: `, '')})`
+}
+
+function isResponsive({ state, isSilent }: NodeLink): boolean {
+  return state === 'open' && !isSilent
 }

@@ -1,4 +1,5 @@
 import type grpc from '@grpc/grpc-js'
+import { onAbort } from '../base/abort.js'
 import { HoldfastError } from '../base/errors.js'
 import { decodeMessage, encodeMessage } from '../protocol/wire/frames.js'
 import { WireError } from '../protocol/wire/reader.js'
@@ -12,6 +13,8 @@ interface UnaryCall<Request, Response> {
   readonly method: MethodCodecs<Request, Response>
   readonly request: NoInfer<Request>
   readonly timeoutMs: number
+  /** Cancels the call. */
+  readonly signal?: AbortSignal
 }
 
 /** Makes one unary call on a connection of its own. Rejects with a HoldfastError that names the address. */
@@ -32,7 +35,7 @@ export function callOn<Request, Response>(
   const request = encodeMessage(call.method.request, call.request)
   const deadline = Date.now() + call.timeoutMs
   return new Promise<Response>((resolve, reject) => {
-    client.makeUnaryRequest(call.method.path, asIs, asIs, request, { deadline }, (error, bytes) => {
+    const sent = client.makeUnaryRequest(call.method.path, asIs, asIs, request, { deadline }, (error, bytes) => {
       if (error !== null) return reject(errorFromStatus(address, error))
       try {
         resolve(decodeMessage(call.method.response, bytes ?? Buffer.alloc(0)))
@@ -42,5 +45,7 @@ export function callOn<Request, Response>(
         reject(new HoldfastError('UNAVAILABLE', message, { cause: thrown }))
       }
     })
+    const unsubscribe = onAbort(call.signal, () => sent.cancel())
+    sent.once('status', unsubscribe)
   })
 }

@@ -6,7 +6,7 @@ import * as grpc from '@grpc/grpc-js'
 import { BoundedSet } from '../base/bounded.js'
 import { type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
-import { targetOf } from './name-resolver.js'
+import { SOCKET_SIGNAL_OPTION, targetOf } from './name-resolver.js'
 
 /** The metadata key with which a client asks for its writes to be recorded in the audit log. */
 export const AUDIT_KEY = 'holdfast-audit'
@@ -15,6 +15,8 @@ export const FORWARD_KEY = 'holdfast-forward-to'
 /** The metadata key with which a node names the user of a stream that it forwards. It affects only load accounting. */
 export const CHARGE_TO_KEY = 'holdfast-charge-to'
 const PLAIN_ADDRESSES_MAX = 1_024
+/** How long the connection of a closed client may take to send its last data. */
+const LINGER_MS = 1_000
 
 export interface DialerOptions {
   /** The certificates for TLS. Without them, connections are plaintext. */
@@ -53,7 +55,7 @@ export class Dialer {
     const interceptors = certificates && allowPlaintext ? [this.#fallback(address)] : []
     const options = { ...channelOptions, interceptors }
     if (!certificates || this.#plain.has(address))
-      return new grpc.Client(targetOf(address), grpc.credentials.createInsecure(), options)
+      return new DialedClient(address, grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
     const checkServerIdentity = (_: string, presented: PeerCertificate) => {
       const mismatch = this.#options.isOwnAddress?.(address)
@@ -67,7 +69,7 @@ export class Dialer {
     const tls = new RotatingCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
     // The TLS server name must not be an IP address (RFC 6066, section 3).
     const nameOverride = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
-    return new grpc.Client(targetOf(address), authorization ? tls.compose(headerFrom(authorization)) : tls, {
+    return new DialedClient(address, authorization ? tls.compose(headerFrom(authorization)) : tls, {
       ...options,
       ...nameOverride,
     })
@@ -99,6 +101,27 @@ export class Dialer {
 }
 
 export const plainDialer = new Dialer()
+
+/**
+ * A client whose sockets end when it is closed. grpc-js leaves a connection attempt, a handshake or unsent data to the
+ * kernel, which waits minutes for a silent machine, and keeps the process alive meanwhile.
+ */
+class DialedClient extends grpc.Client {
+  readonly #sockets: AbortController
+
+  constructor(address: string, credentials: grpc.ChannelCredentials, options: grpc.ClientOptions) {
+    const sockets = new AbortController()
+    super(targetOf(address), credentials, { ...options, [SOCKET_SIGNAL_OPTION]: sockets.signal })
+    this.#sockets = sockets
+  }
+
+  override close(): void {
+    const isConnecting = this.getChannel().getConnectivityState(false) === grpc.connectivityState.CONNECTING
+    super.close()
+    // Even without a delay this needs a timer, for the reason that `destroySoon` gives.
+    setTimeout(() => this.#sockets.abort(), isConnecting ? 0 : LINGER_MS).unref()
+  }
+}
 
 /**
  * Channel credentials that support certificate rotation. Every connection, including one that grpc-js reopens by

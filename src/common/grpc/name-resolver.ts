@@ -1,7 +1,6 @@
 import '../process/bundled-require.js'
 import type { LookupAddress } from 'node:dns'
 import dns from 'node:dns/promises'
-import { isIP } from 'node:net'
 import * as grpc from '@grpc/grpc-js'
 
 const { registerResolver, splitHostPort, statusOrFromError, statusOrFromValue } = grpc.experimental
@@ -13,6 +12,9 @@ const SCHEME = 'holdfast'
  */
 const PAUSE_MS = 1_000
 
+/** The channel option with an `AbortSignal` that destroys the channel's sockets. */
+export const SOCKET_SIGNAL_OPTION = 'holdfast.socket_signal'
+
 const pendingLookups = new Map<string, Promise<LookupAddress[]>>()
 
 /**
@@ -20,25 +22,35 @@ const pendingLookups = new Map<string, Promise<LookupAddress[]>>()
  * of Node's pool, and keeps the process alive. With one per connection attempt, they would pile up while the DNS server
  * is unresponsive.
  */
-function lookUp(host: string): Promise<LookupAddress[]> {
+export function lookUp(host: string): Promise<LookupAddress[]> {
   const lookup = pendingLookups.get(host) ?? dns.lookup(host, { all: true }).finally(() => pendingLookups.delete(host))
   pendingLookups.set(host, lookup)
   return lookup
 }
 
-/** A DNS resolver for grpc-js that, unlike the built-in one, shares lookups between channels. */
+/**
+ * A resolver for grpc-js that, unlike the built-in one, shares DNS lookups between channels. It also adds the channel's
+ * signal to each address. grpc-js offers no way to cancel a connection attempt, but passes the address to `net.connect`
+ * as its options.
+ */
 class NameResolver implements grpc.experimental.Resolver {
   readonly #address: string
   readonly #listener: grpc.experimental.ResolverListener
+  readonly #signal: AbortSignal | undefined
   /**
    * Stands for the current lookup and the pause after it, or is null if idle. `destroy` clears it, which tells a lookup
    * in flight to discard its result.
    */
   #round: { isRequestedAgain: boolean } | null = null
 
-  constructor({ path }: grpc.experimental.GrpcUri, listener: grpc.experimental.ResolverListener) {
+  constructor(
+    { path }: grpc.experimental.GrpcUri,
+    listener: grpc.experimental.ResolverListener,
+    options: grpc.ChannelOptions,
+  ) {
     this.#address = path
     this.#listener = listener
+    this.#signal = options[SOCKET_SIGNAL_OPTION]
   }
 
   static getDefaultAuthority({ path }: grpc.experimental.GrpcUri): string {
@@ -58,8 +70,11 @@ class NameResolver implements grpc.experimental.Resolver {
     const round = { isRequestedAgain: false }
     this.#round = round
     const { host, port } = splitHostPort(this.#address)!
+    const endpointOf = ({ address }: LookupAddress) => ({
+      addresses: [{ host: address, port: port!, signal: this.#signal }],
+    })
     const result = await lookUp(host).then(
-      (found) => statusOrFromValue(found.map(({ address }) => ({ addresses: [{ host: address, port: port! }] }))),
+      (found) => statusOrFromValue(found.map(endpointOf)),
       ({ code }: NodeJS.ErrnoException) =>
         statusOrFromError<grpc.experimental.Endpoint[]>({
           code: grpc.status.UNAVAILABLE,
@@ -78,8 +93,8 @@ class NameResolver implements grpc.experimental.Resolver {
 
 registerResolver(SCHEME, NameResolver)
 
-/** Converts host:port to a grpc-js target. Host names are routed to our resolver. */
+/** Converts host:port to a grpc-js target that uses our resolver. */
 export function targetOf(address: string): string {
   const { host, port } = splitHostPort(address) ?? {}
-  return host === undefined || port === undefined || isIP(host) !== 0 ? address : `${SCHEME}:${address}`
+  return host === undefined || port === undefined ? address : `${SCHEME}:${address}`
 }

@@ -111,7 +111,10 @@ it.concurrent('sessions and idempotency keys are scoped to their user', async ()
 })
 
 it.concurrent('an auth call succeeds even if connecting takes longer than its timeout', async () => {
-  const access = new AuthConnection(await fixture.dialer('user-bob'), () => fixture.endpoints)
+  const access = new AuthConnection(await fixture.dialer('user-bob'), {
+    addresses: fixture.endpoints,
+    isDown: () => false,
+  })
   fixture.onCleanup(async () => access.close())
   expect(await vi.waitFor(() => access.call('whoAmI', {}, 0), WAIT)).toMatchObject({ user: 'bob' })
 })
