@@ -38,7 +38,7 @@ export function clusterCommand(name: string, spec: CommandSpec): Command {
       `client addresses of nodes; one reachable node is enough (default: HOLDFAST_ENDPOINTS, else ${DEFAULT_ENDPOINT})`,
     ).argParser(addressList),
     new Option('--certs <folder>', 'connect with TLS, using this certificate folder (default: HOLDFAST_CERTS)'),
-    new Option('--timeout <duration>', 'time limit of each request')
+    new Option('--timeout <duration>', 'time limit of each request, or of a stall in a slow transfer')
       .argParser(duration({ maxMs: limits.timeoutMsMax }))
       .default(timeoutMs, formatDuration(timeoutMs)),
   ]

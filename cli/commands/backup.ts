@@ -111,7 +111,7 @@ function createBackup(context: Context, location: string, flags: CreateFlags): P
 function backupSource(db: Holdfast, timeout: number, signal: AbortSignal): BackupSource {
   const { core, auth } = connectionOf(db)
   const policy = async () => (await auth.call('dump', {}, timeout)).json
-  return { core, call: { timeout, signal }, clock: realClock, limits, policy }
+  return { core, call: { signal }, clock: realClock, limits, policy }
 }
 
 function summarize({ backup, timeMs, manifest: { chunks, ranges } }: BackupResult) {

@@ -32,7 +32,8 @@ export interface ConnectOptions extends CredentialOptions {
    */
   readonly endpoints?: string | readonly string[]
   /**
-   * The timeout for connecting, and the default timeout of calls. At most ten minutes.
+   * The timeout for connecting, and the default timeout of calls. At most ten minutes. While a call's data is still
+   * crossing a slow network, this timeout counts from the last progress. The `timeout` of a single call is strict.
    *
    * @defaultValue `'5s'`
    */

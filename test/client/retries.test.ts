@@ -152,6 +152,30 @@ describe('retries', () => {
     expect(writesAt(cluster)).toHaveLength(1)
   })
 
+  it.each([
+    ['the default timeout counts from the last progress', {}, undefined],
+    ['the timeout of a single call is strict', { timeout: '5s' }, 'OUTCOME_UNKNOWN'],
+  ] as const)('on a slow link, %s', async (_, options, code) => {
+    const cluster = new FakeCluster()
+    const written = cluster.write(raw('a'), options)
+    cluster.runDeferred()
+    const request = cluster.node(1).takeOne('write')
+    transferSlowly(cluster, 20_000)
+    request.replyWritten(2_000_000)
+    await written.promise
+    expect((written.error as { code: string } | undefined)?.code).toBe(code)
+  })
+
+  it('a transfer that stalls times out', async () => {
+    const cluster = new FakeCluster()
+    const written = cluster.write()
+    cluster.runDeferred()
+    transferSlowly(cluster, 20_000)
+    cluster.clock.advance(limits.defaultTimeoutMs + SILENCE_MS_MAX)
+    await flushMicrotasks()
+    expect(written.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  })
+
   it('a slow link does not delay the failover of a request that a later one has overtaken', () => {
     const cluster = new FakeCluster()
     cluster.write()

@@ -85,6 +85,7 @@ export class CallTracker {
       return
     }
     const call = this.#create(body, this.#deps.clock.monotonicMs() + timeoutMs, completion)
+    if (options.timeout === undefined) call.progressTimeoutMs = timeoutMs
     this.#listen(call, options.signal)
     // These calls bypass admission control. Admitted calls may be waiting for a route lookup, so queueing the lookup
     // behind them could deadlock. Long polls would hold capacity while idle.
@@ -113,6 +114,7 @@ export class CallTracker {
   /** Creates an additional call for a part of `call`. */
   fork(call: Call, body: CallBody): Call {
     const part = this.#create(body, call.deadlineAtMs, call.completion)
+    part.progressTimeoutMs = call.progressTimeoutMs
     part.admitted = true
     call.parts ??= [call]
     part.parts = call.parts

@@ -183,7 +183,12 @@ export class Call extends WheelTimer {
   readonly #owner: CallOwner
   /** Replaced only when a get is divided, or continues with the rest of its keys. */
   body: CallBody
-  readonly deadlineAtMs: number
+  deadlineAtMs: number
+  /**
+   * While the request or its reply is crossing a slow network, the deadline stays this far ahead. It is 0 for a call
+   * with a timeout of its own, which is strict.
+   */
+  progressTimeoutMs = 0
   readonly bytes: number
   readonly completion: Completion
   state: CallState = 'waiting'

@@ -403,12 +403,13 @@ export class Dispatcher implements CallOwner, LinkOwner {
   // ---- retries ----
 
   onCallDue(call: Call, nowMs: number): void {
+    const isInTransit = call.state === 'sent' && call.current!.link.isInTransit(call.current!, nowMs)
+    if (isInTransit && call.progressTimeoutMs > 0) call.deadlineAtMs = nowMs + call.progressTimeoutMs
     if (this.#maybeGrantGracePeriod(call, nowMs)) return
     if (nowMs >= call.deadlineAtMs || call.state === 'waiting')
       this.#calls.fail(call, deadlineError(call, this.#links.describe()))
     else if (call.state === 'backoff') this.#dispatch(call)
-    else if (call.state === 'sent' && call.current!.link.isInTransit(call.current!, nowMs))
-      this.wheel.arm(call, Math.min(call.deadlineAtMs, nowMs + this.#attemptTimeoutMs))
+    else if (isInTransit) this.wheel.arm(call, Math.min(call.deadlineAtMs, nowMs + this.#attemptTimeoutMs))
     else if (call.state === 'sent' || call.state === 'queued') this.#failOver(call, call.current!.link)
     else this.wheel.arm(call, call.deadlineAtMs)
   }

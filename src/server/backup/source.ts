@@ -22,7 +22,7 @@ export interface KeySpan {
 /** The cluster that is backed up. */
 export interface BackupSource {
   readonly core: Pick<ClientCore, 'ready' | 'routes' | 'scanPage' | 'changesPage' | 'status'>
-  /** The timeout and abort signal of every request. */
+  /** The options of every request. Without a timeout, a page may take as long as it makes progress. */
   readonly call: CoreCallOptions
   readonly clock: Clock
   readonly limits: Pick<
