@@ -69,7 +69,11 @@ export class HttpGateway {
     this.sockets.attach(this.#server)
     // Each of the next three steps wraps the connection listener of the one before. So a connection is first counted,
     // then decrypted, and then given the address of its client.
-    this.#connections = new GatewayConnections({ ...deps, ...this.#service.shared })
+    this.#connections = new GatewayConnections({
+      ...deps,
+      ...this.#service.shared,
+      drain: (sockets) => this.#keepAlive.drain(sockets),
+    })
     this.#connections.restoreAddresses(this.#server)
     const tls = deps.guard?.tls
     this.#tlsAcceptor = withTls(
@@ -85,6 +89,12 @@ export class HttpGateway {
 
   get sockets(): SocketUpgrades {
     return this.#service.upgrades
+  }
+
+  /** The DNS names and IP addresses in the certificate that the gateway presents, if it has TLS. */
+  get certificateNames(): string[] | undefined {
+    const names = this.#deps.guard?.tls?.certificates.current.own?.certificate.subjectAltName
+    return names?.split(', ').map((name) => name.slice(name.indexOf(':') + 1))
   }
 
   /** Starts listening, and returns the gateway's URL. */

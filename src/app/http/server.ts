@@ -20,12 +20,14 @@ interface ServerDeps {
 
 const CHECKS_PER_STALL = 10
 
-/** Creates a Node server for a Hono handler. */
+/** Creates a Node server for a Hono handler. With `hostname`, it also serves requests without a Host header. */
 export function createHonoServer(
   handler: (request: Request, bindings: HttpBindings) => Response | Promise<Response>,
   limits: ServerLimits,
+  options: { readonly hostname?: string } = {},
 ): Server {
   const listener = getRequestListener((request, bindings) => handler(request, bindings as HttpBindings), {
+    ...options,
     // This is the user's process, so the global Request and Response must not be replaced.
     overrideGlobalObjects: false,
     // Node discards unread bodies. The adapter would close the connection, which can lose the error response.

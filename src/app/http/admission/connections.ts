@@ -17,10 +17,20 @@ import { networkOf, type TrustedProxies } from './client-address.js'
 /** Neither HTTP nor TLS can start with a zero byte. */
 const PREAMBLE_START = '\0holdfast-proxy.v1 '
 const PREAMBLE_BYTES = 128
+/** Takes the place of the client's address in `drainPreamble`. */
+const DRAIN = 'drain'
 
 /** What a runner sends before a client's bytes. It resembles the PROXY protocol, but the key proves who has sent it. */
 export function proxyPreamble(key: string, clientAddress: string): string {
   return `${PREAMBLE_START}${key} ${clientAddress}`.padEnd(PREAMBLE_BYTES)
+}
+
+/**
+ * What a stopping runner sends, on a connection of its own, to have the gateway close the connections from its machine.
+ * The runner cannot do that itself without losing requests, because it does not see where they begin and end.
+ */
+export function drainPreamble(key: string): string {
+  return proxyPreamble(key, DRAIN)
 }
 
 interface ConnectionsDeps {
@@ -30,6 +40,8 @@ interface ConnectionsDeps {
   readonly proxies: TrustedProxies
   readonly metrics?: Pick<HostMetrics, 'onClientLimit'> | undefined
   readonly proxyKey?: string | undefined
+  /** Closes connections gracefully. */
+  drain(sockets: readonly Socket[]): void
 }
 
 /** Finds the client of each connection, and keeps one address from using up the server's connections with idle ones. */
@@ -38,6 +50,8 @@ export class GatewayConnections {
   readonly #counts = new Map<string, number>()
   /** The client behind each connection of a runner, by that connection's own address and port. */
   readonly #clients = new Map<string, string>()
+  /** The address of the runner behind each forwarded connection that the HTTP server has got. */
+  readonly #runners = new Map<Socket, string | undefined>()
   /** The connections that have not sent their first bytes. The HTTP server does not know of them. */
   readonly #silent = new Set<Socket>()
 
@@ -63,6 +77,7 @@ export class GatewayConnections {
         if (preamble === null) return serveClient(socket.remoteAddress)
         const client = parsePreamble(preamble, proxyKey)
         if (client === null) return void socket.destroy()
+        if (client === DRAIN) return this.#drainRunnerOf(socket)
         this.#rememberClient(socket, client)
         serveClient(client)
       })
@@ -77,7 +92,11 @@ export class GatewayConnections {
   restoreAddresses(server: Server): void {
     interceptConnections(server, (socket, serve) => {
       const client = this.#clients.get(addressOf(socket))
-      if (client !== undefined) Object.defineProperty(socket, 'remoteAddress', { value: client })
+      if (client !== undefined) {
+        this.#runners.set(socket, socket.remoteAddress)
+        socket.once('close', () => this.#runners.delete(socket))
+        Object.defineProperty(socket, 'remoteAddress', { value: client })
+      }
       serve()
     })
   }
@@ -91,6 +110,12 @@ export class GatewayConnections {
 
   close(): void {
     for (const socket of this.#silent) socket.destroy()
+  }
+
+  #drainRunnerOf(request: Socket): void {
+    const forwarded = [...this.#runners].filter(([, runner]) => runner === request.remoteAddress)
+    this.#deps.drain(forwarded.map(([socket]) => socket))
+    request.destroy()
   }
 
   #rememberClient(socket: Socket, client: string): void {
