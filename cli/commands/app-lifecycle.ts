@@ -55,11 +55,11 @@ export function lifecycleCommands(context: Context): Command[] {
 function describeStatus({ app, state, reason, release, wakeAt, hosts, failedRelease }: AppStatus): string {
   const total = (counts = {}) => Object.values<number>(counts).reduce((sum, count) => sum + count, 0)
   const lines = (text: string) => text.split('\n').map(printable).join('\n')
-  const rows = hosts.map(({ id, runner, release, phase, load, tasks }) => [
+  const rows = hosts.map(({ id, runner, release, phase, load, tasks, unreachable }) => [
     `host-${id}`,
     printable(runner),
     release,
-    phase,
+    unreachable === null ? phase : 'unreachable',
     total(load?.running),
     total(load?.queued),
     `${Math.round(100 * (load?.utilization ?? 0))}%`,

@@ -3,8 +3,10 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { compileEarly } from '../../src/common/process/compile-early.js'
+import { formatPortRange, type PortRange } from '../../src/common/process/port-range.js'
 import { SecretsKey } from '../../src/platform/deploy/secrets.js'
 import {
+  DEFAULT_HOST_PORTS,
   defaultMemoryMb,
   type RunnerServiceOptions,
   startRunnerService,
@@ -42,8 +44,9 @@ export function runnerCommand(context: Context): Command {
 Apps on one runner trust each other: they run as the same user, and can read the runner's files. To
 separate apps, give each its own runner with --apps, under another user or in another container.
 
-Hosts listen on free ports of --listen, which callers and other runners dial at --advertise. On
-SIGTERM the runner hands its apps over to other runners. If it is killed, its hosts end with it.`,
+Hosts listen on the --host-ports of --listen, which callers and other runners dial at --advertise.
+Point a load balancer's health check at /readyz/APP on the --metrics port. On SIGTERM the runner
+hands its apps and connections over to other runners. If it is killed, its hosts end with it.`,
     examples: [
       'holdfast runner --http shop=7800',
       'holdfast runner --listen 10.0.0.5 --certs host-runner --app-certs apps --secrets-key secrets.key',
@@ -55,6 +58,11 @@ SIGTERM the runner hands its apps over to other runners. If it is killed, its ho
     )
     .option('--listen <host>', 'the IP address or DNS name to listen on', hostName, '127.0.0.1')
     .option('--advertise <host>', 'the IP address or DNS name that others dial (default: --listen)', hostName)
+    .option(
+      '--host-ports <first-last>',
+      `the ports of hosts, two for each (default: ${formatPortRange(DEFAULT_HOST_PORTS)}, or any on loopback)`,
+      portRange,
+    )
     .addOption(httpOption())
     .option(
       '--memory <size>',
@@ -72,7 +80,9 @@ SIGTERM the runner hands its apps over to other runners. If it is killed, its ho
       'the key from "holdfast env create-key"',
       (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
     )
-    .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics', (text) => splitAddress(address(text)))
+    .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics, and /readyz', (text) =>
+      splitAddress(address(text)),
+    )
     .addOption(
       new Option('--shutdown-grace-period <duration>', 'how long running tasks may take to finish after SIGTERM')
         .argParser(duration({ minMs: 0, maxMs: 86_400_000 }))
@@ -104,6 +114,14 @@ async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerF
     await db.close()
     logger.flush()
   }
+}
+
+function portRange(text: string): PortRange {
+  const [first = 0, last = 0] = /^(\d+)-(\d+)$/.exec(text)?.slice(1).map(Number) ?? []
+  if (first > 0 && first + 2 <= last && last <= 65_535) return { first, last }
+  throw new InvalidArgumentError(
+    `Expected a range of at least three ports, such as ${formatPortRange(DEFAULT_HOST_PORTS)}.`,
+  )
 }
 
 function hostName(text: string): string {

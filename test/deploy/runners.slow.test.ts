@@ -2,7 +2,9 @@ import { expect, it } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { runnerCommand } from '../../cli/commands/runner.js'
 import type { Context } from '../../cli/context.js'
+import { formatPortRange } from '../../src/common/process/port-range.js'
 import { renderRunnerMetrics } from '../../src/platform/runner/node/metrics.js'
+import { DEFAULT_HOST_PORTS } from '../../src/platform/runner/node/service.js'
 import type { Runner } from '../../src/platform/runner/types.js'
 import { readDeployFile } from './manifests.js'
 
@@ -20,6 +22,17 @@ it.each([
   expect(command.options.map(({ long }) => long)).toEqual(expect.arrayContaining(flags))
   expect(flags).toEqual(expect.arrayContaining(['--certs', '--app-certs', '--secrets-key', '--listen']))
   expect(Number.parseInt(graceSeconds, 10) * 1_000).toBeGreaterThan(command.opts().shutdownGracePeriod + 10_000)
+})
+
+it.each([
+  ['Kubernetes', pod.containers[0].args.join(' '), JSON.stringify(pod.containers[0].readinessProbe.httpGet)],
+  ['compose', service.command.join(' '), service.healthcheck.test.join(' ')],
+  ['systemd', /^ExecStart=.*/m.exec(unit)![0], unit],
+])('%s gives a runner the ports that the reference lists, and checks its readiness', (_, line, check) => {
+  const ports = line.match(/(?<=--(host-ports.|http.shop=|metrics.0\.0\.0\.0:))[\d-]+/g).sort()
+  expect(ports).toEqual([formatPortRange(DEFAULT_HOST_PORTS), '7800', '7900'])
+  for (const port of ports) expect(readDeployFile('../docs/reference/cluster.md')).toContain(`| ${port} |`)
+  expect(check).toMatch(/https.*(7900|metrics).*\/readyz/i)
 })
 
 it('a pod advertises its name but does not listen on it, because the name may resolve to its old address', () => {

@@ -23,6 +23,7 @@ import {
 } from '../../common/process/addresses.js'
 import { NodeLogger } from '../../common/process/node-logger.js'
 import { hostModuleUrl } from '../../common/process/package.js'
+import { listenOnPort, type PortRange } from '../../common/process/port-range.js'
 import { ownedWorkflowsIn } from '../http/expose.js'
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
@@ -254,6 +255,8 @@ export async function startApp(
     readonly memoryMb: number
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
+    /** Takes the place of the ports in `listen` and `http`. */
+    readonly ports: PortRange | undefined
     readonly proxyKey: string
     /** Makes the gateway refuse the visitors that it would refuse with TLS. */
     readonly isDevelopment: boolean
@@ -286,7 +289,12 @@ export async function startApp(
   const metricsServer =
     monitoring &&
     new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
-  const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
+  const network = new GrpcHostNetwork({
+    ...listening,
+    port: deployment?.ports ?? listening.port,
+    ...security,
+    logger: throttledLogger,
+  })
   const watchdog = watchdogOptions(db, options, { isHost })
   const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
   const userCode = new ProcessUserCodeRunner(watchdog && { ...watchdog, runnerFd: deployment?.runnerFd }, logger)
@@ -369,7 +377,8 @@ export async function startApp(
       httpServices.push(gateway)
       requireOwners(options)
     }
-    const url = (await gateway?.listen(httpAddress!)) ?? null
+    const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
+    const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
     const stopHosting = async () => {
       await gateway?.close()

@@ -41,7 +41,8 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    */
   readonly minHosts?: number | undefined
   /**
-   * The number of hosts up to which the app scales out. Hosts that are being replaced do not count.
+   * The number of hosts up to which the app scales out. Hosts that are being replaced do not count. Unless it is 1, an
+   * awake app with several runners has at least two hosts, so that it survives the loss of a machine.
    *
    * @defaultValue 4, or `minHosts` if that is higher
    */

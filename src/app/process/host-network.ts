@@ -10,6 +10,7 @@ import type { Dialer } from '../../common/grpc/dialer.js'
 import { listen } from '../../common/grpc/listener.js'
 import { hostMethods } from '../../common/grpc/methods.js'
 import { simplifyDetails } from '../../common/grpc/statuses.js'
+import { listenOnPort, type PortRange } from '../../common/process/port-range.js'
 import { Reader } from '../../common/protocol/wire/reader.js'
 import { bytes, Writer } from '../../common/protocol/wire/writer.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
@@ -28,7 +29,7 @@ const writer = new Writer()
 interface Options {
   /** The interface to listen on. */
   readonly host: string
-  readonly port: number
+  readonly port: number | PortRange
   /** Returns the address to advertise, given the port that was bound. */
   addressOf(port: number): string
   readonly logger: Logger
@@ -52,7 +53,7 @@ export class GrpcHostNetwork implements HostNetwork {
       stream.start(accept(stream, principalOf(call)))
     }
     const addServices = (server: grpc.Server) => server.addService(hostMethods, { connect })
-    const listener = await listen({ ...this.#options, addServices })
+    const listener = await listenOnPort(this.#options.port, (port) => listen({ ...this.#options, port, addServices }))
     return { address: this.#options.addressOf(listener.port), close: () => listener.close(LINGER_MS) }
   }
 

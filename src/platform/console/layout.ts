@@ -92,6 +92,7 @@ const TONES = {
     'rolled back',
     'blocked',
     'no memory',
+    'unreachable',
   ],
 }
 

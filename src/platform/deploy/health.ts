@@ -19,7 +19,7 @@ import { readAppStatus } from './status.js'
 import type { AppStatus } from './types.js'
 
 /** The states that need an operator's attention. */
-const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'paused']
+const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'unreachable', 'paused']
 
 export interface AppHealth {
   readonly app: string

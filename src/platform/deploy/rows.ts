@@ -199,6 +199,12 @@ export interface RunnerRow {
   readonly libraryVersion: string
   /** What native addons must be built for. */
   readonly platform?: Platform | undefined
+  /** The DNS name or IP address at which others reach its machine. */
+  readonly address?: string
+  /** The `host:port` at which other runners test whether they can connect to its hosts. */
+  readonly probeAddress?: string
+  /** The apps for which it has an HTTP port. */
+  readonly httpApps?: readonly string[]
 }
 
 /** What a runner reports about one planned host. */
@@ -226,6 +232,8 @@ export interface RunnerHeartbeat {
   readonly isDraining: boolean
   /** The cluster time since which the runner has been registered without interruption. */
   readonly joinedAt?: number
+  /** The runners to whose hosts it cannot connect. */
+  readonly unreachable?: readonly string[]
 }
 
 export const MIN_HEALTHY_MS = 5_000

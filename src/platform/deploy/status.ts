@@ -9,6 +9,7 @@ import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
 import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
+import { explainPartition, explainWrongCertificate } from './reachability.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { hasDeployment, readAppRows } from './spec.js'
 import type { AppStatus } from './types.js'
@@ -55,13 +56,21 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     readHome(db, app),
     readRunners(db, nowMs),
   ])
+  const ownRunners = runners.filter((runner) => runsApp(runner, app))
   const hosts = plan.hosts.flatMap(({ proxyKey: _secret, ...host }) => {
     const runner = runners.find(({ name }) => name === host.runner)
-    const load = runner?.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
-    return runner === undefined ? [] : [{ ...host, load }]
+    if (runner === undefined) return []
+    const load = runner.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
+    const unreachable =
+      explainPartition(runner, ownRunners) ?? explainWrongCertificate(app, { ...host, load }, ownRunners)
+    return [{ ...host, load, unreachable }]
   })
-  const hasRunner = runners.some((runner) => runsApp(runner, app) && !runner.isDraining)
-  const ofHosts = obstacle(app, spec, { hasRunner }) ?? (await plannedState(db, app, { spec, plan }, nowMs))
+  // A runner that cannot be reached loses its hosts, unless they are the only ones.
+  const partitions = ownRunners.map((runner) => explainPartition(runner, ownRunners))
+  const unreachable = [...hosts.map((host) => host.unreachable), ...partitions].find((each) => each !== null)
+  const hasRunner = ownRunners.some(({ isDraining }) => !isDraining)
+  const ofHosts =
+    obstacle(app, spec, { hasRunner }) ?? (await plannedState(db, app, { spec, plan, unreachable }, nowMs))
   const [state, reason] = pause === null ? ofHosts : pausedState(app, pause, ofHosts)
   const { release, generation } = spec
   const wakeAt = state === 'asleep' ? plan.wakeAt : null
@@ -111,7 +120,7 @@ function obstacle(app: string, spec: AppSpec, facts: { hasRunner: boolean }): Ex
 async function plannedState(
   db: Holdfast,
   app: string,
-  { spec, plan }: { spec: AppSpec; plan: Plan },
+  { spec, plan, unreachable }: { spec: AppSpec; plan: Plan; unreachable: string | undefined },
   nowMs: number,
 ): Promise<Explained> {
   if (plan.generation < spec.generation) return ['starting', 'no runner has seen the last change yet']
@@ -125,6 +134,7 @@ async function plannedState(
       `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
     ]
   }
+  if (unreachable !== undefined && ready.length > 0) return ['unreachable', unreachable]
   if (plan.unplaced > 0) {
     const advice = "add a runner, raise a runner's --memory, or lower the app's memoryMb"
     return ['no memory', `no runner has memory for ${plan.unplaced} of its hosts; ${advice}`]

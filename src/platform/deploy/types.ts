@@ -97,6 +97,7 @@ export interface AppStatus {
     | 'crashing'
     | 'no runner'
     | 'no memory'
+    | 'unreachable'
     | 'no release'
     | 'stopped'
     | 'paused'
@@ -117,5 +118,9 @@ export interface AppStatus {
     /** Says why it failed, and what to do. */
     readonly message: string
   } | null
-  readonly hosts: readonly (PlannedHost & { readonly load: HostLoad | null })[]
+  readonly hosts: readonly (PlannedHost & {
+    readonly load: HostLoad | null
+    /** Why some runner cannot pass connections to the host, and what to do, or null if all can. */
+    readonly unreachable: string | null
+  })[]
 }

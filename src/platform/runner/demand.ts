@@ -116,10 +116,19 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
   )
 }
 
+/** Whether a host has more load than the autoscaler wants it to have. */
+export function isOverloaded({ utilization, sockets = 0 }: HostLoad, memoryMb: number): boolean {
+  return utilization > UTILIZATION_TARGET || sockets >= socketsPerHost(memoryMb)
+}
+
+function socketsPerHost(memoryMb: number): number {
+  const forMemory = SOCKETS_PER_MB * (memoryMb - HOST_BASE_MB)
+  return Math.min(SOCKETS_TARGET.max, Math.max(SOCKETS_TARGET.min, forMemory))
+}
+
 function hostsForSockets({ loads, manifest }: Situation): number {
   const count = [...loads.values()].reduce((sum, { sockets = 0 }) => sum + sockets, 0)
-  const forMemory = SOCKETS_PER_MB * (manifest.settings.memoryMb - HOST_BASE_MB)
-  return Math.ceil(count / Math.min(SOCKETS_TARGET.max, Math.max(SOCKETS_TARGET.min, forMemory)))
+  return Math.ceil(count / socketsPerHost(manifest.settings.memoryMb))
 }
 
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
@@ -137,7 +146,7 @@ export class Autoscaler {
     const utilization = hosts.reduce((sum, { id }) => sum + (loads.get(id)?.utilization ?? 0), 0)
     const forUtilization = Math.ceil(utilization / UTILIZATION_TARGET)
     this.#overloadSince = forUtilization > hosts.length ? (this.#overloadSince ?? nowMs) : null
-    const isOverloaded = nowMs - (this.#overloadSince ?? nowMs) >= OVERLOAD_MS
+    const staysOverloaded = nowMs - (this.#overloadSince ?? nowMs) >= OVERLOAD_MS
     let target = clamp(this.#target ?? hosts.length)
     const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
@@ -146,12 +155,13 @@ export class Autoscaler {
         ...forTasks,
         hostsForSockets(situation),
         pinned,
-        isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
+        staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
       ),
     )
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
     if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {
-      target = Math.min(needed, 2 * target)
+      // An app can have more hosts than its load needs, because of `hostsForFailover`.
+      target = Math.min(needed, 2 * Math.max(target, hosts.length))
       this.#scaledOutAt = nowMs
       this.#overloadSince = null
     } else if (nowMs - (this.#surplusSince ?? nowMs) >= SURPLUS_MS) {

@@ -3,6 +3,7 @@ import { coalesced } from '../../app/runtime/base/timing.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { COPY_VERSION } from '../../common/base/brand.js'
+import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { type RunnerHeartbeat, type RunnerRow, runsApp } from '../deploy/rows.js'
@@ -21,6 +22,10 @@ const IDLE_HEARTBEAT_MS = 3_500
 const FULL_MESH_PEERS_MAX = 8
 /** Each runner has two monitors, because one of them may have a slow connection to the store. */
 const MONITORED_PEERS = 2
+/** Any other error is an answer. A store with a full disk, for example, rejects heartbeats but serves reads. */
+const NO_ANSWER: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN']
+/** A peer's heartbeat is normally younger than this when it is read. */
+const RECENT_MS = 1_400
 const MEMBERS_CHANGED: BatchOperation = { put: deployKeys.runnersChanged(), value: null }
 
 type Peer = RunnerInfo & { readonly version: Version }
@@ -37,7 +42,7 @@ interface MembershipDeps {
  */
 export class Membership {
   /** Writes a heartbeat, reads those of the peers, and removes silent peers. */
-  readonly refresh = coalesced(() => this.#refresh())
+  readonly refresh = coalesced(() => this.#timeAnswer(() => this.#refresh()))
   readonly name: string
   /** Rises whenever a peer has joined or left. */
   epoch = 0
@@ -56,14 +61,25 @@ export class Membership {
   #registeredMs = 0
   #heartbeatMs = 0
   #steadySinceMs = 0
+  /** The monotonic time since which the store has left every refresh unanswered. */
+  #unansweredSinceMs: number | null = null
   #hasLeft = false
 
   constructor(ports: RunnerPorts, options: RunnerOptions, { report, plannedRunners }: MembershipDeps) {
-    const { name, apps, memoryMb, publicKey, platform } = options
+    const { name, apps, memoryMb, publicKey, platform, address, probeAddress, httpApps = [] } = options
     this.name = name
     this.#ports = ports
     this.#plannedRunners = plannedRunners
-    this.#row = { apps, memoryMb, publicKey, libraryVersion: COPY_VERSION, ...(platform && { platform }) }
+    this.#row = {
+      apps,
+      memoryMb,
+      publicKey,
+      httpApps,
+      libraryVersion: COPY_VERSION,
+      ...(platform && { platform }),
+      ...(address && { address }),
+      ...(probeAddress && { probeAddress }),
+    }
     this.#report = () => ({ ...report(), joinedAt: this.#registeredMs || this.nowMs() })
   }
 
@@ -71,6 +87,21 @@ export class Membership {
   get maySkipHeartbeat(): boolean {
     const isIdle = this.#peers.length + this.#report().processes.length === 0
     return isIdle && this.nowMs() - this.#heartbeatMs < IDLE_HEARTBEAT_MS
+  }
+
+  /** How long this runner has been waiting for the store. */
+  get unansweredMs(): number {
+    return this.#unansweredSinceMs === null ? 0 : this.#ports.clock.monotonicMs() - this.#unansweredSinceMs
+  }
+
+  /** Whether this runner has been without the store for so long that its peers, if they have it, are replacing its hosts. */
+  get isCutOff(): boolean {
+    return this.#peers.length > 0 && this.unansweredMs >= EXPIRY_MS
+  }
+
+  /** The other live runners. */
+  get peers(): readonly RunnerInfo[] {
+    return this.#peers
   }
 
   /** Returns the estimated cluster time. */
@@ -97,9 +128,25 @@ export class Membership {
     )
   }
 
+  /** Whether a runner has missed a heartbeat. If it has died, it will be removed within seconds. */
+  isLate(name: string): boolean {
+    return this.#peers.some((peer) => peer.name === name && this.#heartbeatMs - versionMs(peer.version) > RECENT_MS)
+  }
+
   async leave(timeout: number): Promise<void> {
     this.#hasLeft = true
     await this.#ports.db.batch(removal(this.name), { codec: 'msgpack', timeout })
+  }
+
+  async #timeAnswer(request: () => Promise<void>): Promise<void> {
+    this.#unansweredSinceMs ??= this.#ports.clock.monotonicMs()
+    try {
+      await request()
+      this.#unansweredSinceMs = null
+    } catch (error) {
+      if (!NO_ANSWER.includes((error as HoldfastError).code)) this.#unansweredSinceMs = null
+      throw error
+    }
   }
 
   async #refresh(): Promise<void> {

@@ -15,7 +15,11 @@ const RECOVERY = { marginMs: 2_000, maxMs: 10_000 }
 export interface RunnerView {
   readonly freeMb: number
   readonly isDraining: boolean
+  /** It has missed a heartbeat. */
+  readonly isLate: boolean
   readonly joinedAt: number
+  /** The runners to which it cannot connect. */
+  readonly unreachable: readonly string[]
   /** Its reports about the app's hosts. */
   readonly processes: readonly ProcessReport[]
 }

@@ -30,6 +30,8 @@ export interface HostLaunch extends ReleaseSource {
 
 /** The callbacks of a host process. They are never called synchronously from `start`, `stop` or `kill`. */
 export interface ProcessEvents {
+  /** Called about once a second while the release is being downloaded, which fails by itself if it stalls. */
+  onDownloading?(): void
   /** The app has opened. `httpAddress` is the `host:port` of its HTTP gateway, if it has one. */
   onReady(httpAddress: string | null, proxyKey?: string): void
   /** Called about once a second from then on, also while the host drains. */
@@ -62,10 +64,17 @@ export interface Processes {
   start(launch: HostLaunch, events: ProcessEvents): HostProcess
 }
 
+/**
+ * Opens a TCP connection to `host:port`, and closes it at once. It calls `onAccepted` if that succeeds, never
+ * synchronously. Returns a function that gives up.
+ */
+export type Probe = (address: string, onAccepted: () => void) => () => void
+
 /** Everything that a runner needs from its environment. */
 export interface RunnerPorts {
   readonly db: Holdfast
   readonly clock: Clock
   readonly logger: Logger
   readonly processes: Processes
+  readonly probe: Probe
 }

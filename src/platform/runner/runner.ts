@@ -7,10 +7,10 @@ import { onAbort } from '../../common/base/abort.js'
 import { deployKeys, parseStateKey } from '../../common/base/app-keys.js'
 import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { AppState } from './app-state.js'
+import { HttpRoutes } from './http-routes.js'
 import { Membership } from './membership.js'
 import type { RunnerViews } from './plan.js'
 import type { RunnerPorts } from './ports.js'
-import { preferredForHttp } from './rollout.js'
 import { Scaler, type ScalerServices } from './scaler.js'
 import { Supervisor } from './supervisor.js'
 import type { AppDemand, HostGateway, Runner, RunnerOptions } from './types.js'
@@ -46,6 +46,7 @@ class RunnerImpl implements Runner, ScalerServices {
   readonly ports: RunnerPorts
   readonly membership: Membership
   readonly #supervisor: Supervisor
+  readonly #routes: HttpRoutes
   readonly #apps = new Map<string, AppState>()
   readonly #scalers = new Map<string, Scaler>()
   readonly #wakers = new Map<string, Waker>()
@@ -65,9 +66,25 @@ class RunnerImpl implements Runner, ScalerServices {
     this.ports = ports
     this.#supervisor = supervisor
     this.membership = new Membership(ports, options, {
-      report: () => ({ processes: supervisor.reports, isDraining: supervisor.isDraining }),
+      report: () => ({
+        processes: supervisor.reports,
+        isDraining: supervisor.isDraining,
+        unreachable: this.#routes.prober.unreachable,
+      }),
       plannedRunners: () =>
         new Set([...this.plans().values()].flatMap(({ hosts }) => hosts.map(({ runner }) => runner))),
+    })
+    this.#routes = new HttpRoutes({
+      ports,
+      membership: this.membership,
+      apps: this.#apps,
+      httpApps: options.httpApps ?? [],
+      runnerViews: (app) => this.runnerViews(app),
+      onChange: () => {
+        this.#routes.endLostConnections()
+        // This also lets the scalers and the waiting connections know.
+        void this.#heartbeat()
+      },
     })
   }
 
@@ -85,8 +102,10 @@ class RunnerImpl implements Runner, ScalerServices {
     for (const range of ranges) for await (const _ of db.scan({ ...range, limit: 1, keysOnly: true })) break
     await this.membership.refresh()
     for (const range of ranges) void this.#follow(range)
-    const tick = () => (this.membership.maySkipHeartbeat ? this.#tickScalers() : void this.#heartbeat())
-    onAbort(this.#stop.signal, every(clock, TICK_MS, tick))
+    onAbort(
+      this.#stop.signal,
+      every(clock, TICK_MS, () => this.#tick()),
+    )
   }
 
   demand(): AppDemand[] {
@@ -96,22 +115,25 @@ class RunnerImpl implements Runner, ScalerServices {
   async httpAddresses(app: string, signal: AbortSignal): Promise<readonly HostGateway[]> {
     const waker = this.#wakers.get(app) ?? new Waker(this.ports, app)
     this.#wakers.set(app, waker)
-    const addresses = () => {
-      const state = this.#apps.get(app)
-      if (!state?.spec) return []
-      const hosts = state.plan.hosts.filter(({ runner }) => this.membership.isConfirmed(runner))
-      const preferred = preferredForHttp(state.spec, { ...state.plan, hosts }, this.runnerViews(app))
-      return preferred.flatMap(({ httpAddress: address, proxyKey }) => (address === null ? [] : { address, proxyKey }))
-    }
-    while (addresses().length === 0 && !signal.aborted && !this.#stop.signal.aborted) {
+    const isDecided = () => !this.#routes.shouldWait(app)
+    while (!isDecided() && !signal.aborted && !this.#stop.signal.aborted) {
       void waker.wake()
-      await this.#waitUntil(() => addresses().length > 0, TICK_MS, signal)
+      await this.#waitUntil(isDecided, TICK_MS, signal)
     }
-    return addresses()
+    return this.#routes.choose(app)
   }
 
-  close(timeoutMs: number): Promise<void> {
-    this.#closed ??= this.#close(timeoutMs)
+  whyNotReady(app?: string): string | null {
+    return this.#supervisor.isDraining ? 'the runner is stopping' : this.#routes.whyNotReady(app)
+  }
+
+  hasHttpPeer(app: string): boolean {
+    const [, ...peers] = this.membership.runnersOf(app)
+    return peers.some(({ httpApps, isDraining }) => httpApps?.includes(app) && !isDraining)
+  }
+
+  close(timeoutMs: number, drained?: Promise<unknown>): Promise<void> {
+    this.#closed ??= this.#close(timeoutMs, drained)
     return this.#closed
   }
 
@@ -123,14 +145,17 @@ class RunnerImpl implements Runner, ScalerServices {
     const starting = [...this.#apps.values()].flatMap((state) =>
       state.plan.hosts.filter(({ phase }) => phase === 'starting').map((host) => ({ ...host, app: state.app })),
     )
-    const views = this.membership.runnersOf(app).map(({ name, memoryMb, isDraining, joinedAt = 0, processes }) => {
+    const views = this.membership.runnersOf(app).map((runner) => {
+      const { name, memoryMb, isDraining, joinedAt = 0, processes, unreachable = [] } = runner
       const unreportedMb = starting
         .filter(
           (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),
         )
         .reduce((sum, host) => sum + host.memoryMb, 0)
       const freeMb = memoryMb - reservedMb(processes) - unreportedMb
-      return [name, { freeMb, isDraining, joinedAt, processes: processes.filter((each) => each.app === app) }] as const
+      const own = processes.filter((each) => each.app === app)
+      const isLate = this.membership.isLate(name)
+      return [name, { freeMb, isDraining, isLate, joinedAt, unreachable, processes: own }] as const
     })
     return new Map(views)
   }
@@ -172,6 +197,14 @@ class RunnerImpl implements Runner, ScalerServices {
     this.#notifyWaiters()
   }
 
+  #tick(): void {
+    this.#routes.prober.wake()
+    // This must not wait for the heartbeat, which a runner that is cut off cannot write.
+    this.#routes.endLostConnections()
+    if (this.membership.maySkipHeartbeat) this.#tickScalers()
+    else void this.#heartbeat()
+  }
+
   readonly #heartbeat = coalesced(() => this.membership.refresh().then(() => this.#tickScalers(), this.onError))
 
   #tickScalers(): void {
@@ -202,7 +235,7 @@ class RunnerImpl implements Runner, ScalerServices {
     })
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(timeoutMs: number, drained?: Promise<unknown>): Promise<void> {
     const supervisor = this.#supervisor
     const haveExited = () => !supervisor.reports.some(isRunning)
     const handoverMs = Math.min(HANDOVER_MS, timeoutMs / 2)
@@ -218,7 +251,9 @@ class RunnerImpl implements Runner, ScalerServices {
     supervisor.killAll('its runner has shut down')
     // Let the scalers see the exits, so that they do not treat the hosts as lost.
     await this.#waitUntil(() => supervisor.reports.length === 0, LEAVE_MS)
+    await drained
     this.#stop.abort()
+    this.#routes.prober.close()
     this.#scalers.clear()
     // If the registration cannot be deleted, it expires.
     await this.membership.leave(LEAVE_MS).catch(() => {})

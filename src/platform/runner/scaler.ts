@@ -20,7 +20,9 @@ import {
   verdictWhilePaused,
 } from './demand.js'
 import { DueTracker } from './due-tracker.js'
+import { hostsForFailover } from './failover.js'
 import { Inspector, type InspectorServices } from './inspector.js'
+import { stopPartitionedHosts, withoutPartitionedMemory } from './partitions.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
 import { choosePreemption, preemptibleHosts } from './preemption.js'
 import { rebalance } from './rebalance.js'
@@ -129,12 +131,14 @@ export class Scaler {
       const quietUntilMs = Number.POSITIVE_INFINITY
       return { next: { ...this.#sleep(plan), reason: 'it was not allowed to run', wakeAt: null }, quietUntilMs }
     }
-    const situation = this.#describe({ nowMs, plan, release: spec.release }, manifests, runners)
+    const connected = stopPartitionedHosts(plan, runners)
+    const situation = this.#describe({ nowMs, plan: connected, release: spec.release }, manifests, runners)
     this.#situation = situation
     const isMemoryShort =
       plan.hosts.length > 0 && [...this.#services.plans().values()].some(({ starvedMb }) => starvedMb > 0)
     const { isAwake, ...why } = this.#judge(situation, isMemoryShort)
-    const next = isAwake ? this.#scale(situation, runners, isMemoryShort) : this.#sleep(plan)
+    const usable = withoutPartitionedMemory(connected, runners)
+    const next = isAwake ? this.#scale(situation, usable, isMemoryShort) : this.#sleep(plan)
     const { due, nextReadMs } = this.#dueTracker
     const quietUntilMs = isAwake || due === null ? 0 : Math.min(nextReadMs, due.atMs - START_EARLY_MS)
     return { next: { ...next, ...why }, quietUntilMs }
@@ -164,7 +168,8 @@ export class Scaler {
   }
 
   #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {
-    const count = this.#autoscaler.update(situation)
+    const forFailover = this.#isPaused ? 1 : hostsForFailover(situation, runners, isMemoryShort)
+    const count = Math.max(this.#autoscaler.update(situation), forFailover)
     const { app } = this.#state
     if (!isMemoryShort) {
       const plan = rebalance(app, situation, runners)

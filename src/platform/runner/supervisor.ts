@@ -139,6 +139,7 @@ class SupervisedHost {
     this.#graceMs = launch.requestGraceMs ?? launch.graceMs
     this.#killAfter(START_TIMEOUT_MS, 'start')
     this.#process = this.#ports.processes.start(launch, {
+      onDownloading: () => this.#killAfter(START_TIMEOUT_MS, 'start'),
       onReady: (httpAddress, proxyKey) => {
         this.#cancelTimeout()
         this.#update({ phase: 'ready', httpAddress, ...(proxyKey && { proxyKey }) })
@@ -159,6 +160,7 @@ class SupervisedHost {
   }
 
   #killAfter(ms: number, verb: string): void {
+    this.#cancelTimeout()
     this.#cancelTimeout = this.#ports.clock.setTimer(ms, () => this.kill(`it did not ${verb} within ${ms / 1_000} s`))
   }
 

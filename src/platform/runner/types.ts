@@ -35,12 +35,23 @@ export interface Runner {
   /** Lists the apps whose scaler this runner currently is. */
   demand(): AppDemand[]
   /**
-   * Returns the HTTP addresses of an app's ready hosts, on any runner. If there are none, it wakes the app and waits.
-   * Resolves with an empty list once `signal` aborts or the runner has closed.
+   * Returns the ready hosts of an app that this runner can reach, in the order in which a new connection should try them.
+   * If there are none, it wakes the app and waits. Resolves with an empty list once `signal` aborts, or the runner has
+   * closed, or is cut off from the store or from all of them.
    */
   httpAddresses(app: string, signal: AbortSignal): Promise<readonly HostGateway[]>
-  /** Lets other runners replace this one's hosts, stops them, and unregisters. Kills what remains after `timeoutMs`. */
-  close(timeoutMs: number): Promise<void>
+  /**
+   * Returns why a load balancer should send its requests to other runners, or null if it may use this one. Without `app`,
+   * the answer depends on no app.
+   */
+  whyNotReady(app?: string): string | null
+  /** Whether another runner has an HTTP port for the app, and is not shutting down. */
+  hasHttpPeer(app: string): boolean
+  /**
+   * Lets other runners replace this one's hosts, stops them, and unregisters. Kills what remains after `timeoutMs`. It
+   * goes on finding hosts for connections until `drained` resolves.
+   */
+  close(timeoutMs: number, drained?: Promise<unknown>): Promise<void>
 }
 
 /** Where a host serves HTTP. */
@@ -48,4 +59,6 @@ export interface HostGateway {
   readonly address: string
   /** See `proxyPreamble`. */
   readonly proxyKey?: string | undefined
+  /** Aborts when the host, or this runner, is declared dead. Its connections would then wait for ever. */
+  readonly lost: AbortSignal
 }

@@ -17,12 +17,12 @@ const cart = (version: number) =>
     { commands: { touch: (ctx) => ctx.emit('touched') } },
   )
 
-function program({ defect = '', version = 1, minHosts = 1, also = [] as object[] } = {}): Program {
+function program({ defect = '', version = 1, minHosts = 1, maxHosts = SETTINGS.maxHosts, also = [] as object[] } = {}): Program {
   const load = ({ child, env }: Runtime) => {
     if (child) DEFECTS[env.BAD ? EARLY : defect]?.strike(child, () => false)
     return [cart(version), ...also]
   }
-  return { settings: { ...SETTINGS, minHosts }, load }
+  return { settings: { ...SETTINGS, minHosts, maxHosts }, load }
 }
 
 const hostsOf = async (platform: Platform) => (await platform.status()).hosts.map(({ id }) => id)
@@ -128,9 +128,9 @@ describe('a release that crashes', () => {
       const addresses = async () => (await machine.started).httpAddresses(APP, new AbortController().signal)
       const deployed = platform.deploy(program(), { minHealthyTime: 10_000 })
       await platform.sleep(4_000)
-      expect([await hostsOf(platform), await addresses()]).toEqual([[1, 2], [{ address: 'shop:1' }]])
+      expect([await hostsOf(platform), await addresses()]).toMatchObject([[1, 2], [{ address: 'shop:1' }]])
       await platform.sleep(4_000)
-      expect(await addresses()).toEqual([{ address: 'shop:1' }, { address: 'shop:2' }])
+      expect((await addresses()).map(({ address }) => address).sort()).toEqual(['shop:1', 'shop:2'])
       await deployed
     }))
 
@@ -141,7 +141,7 @@ describe('a release that crashes', () => {
       void platform.deploy(program(), { minHealthyTime: 20_000 })
       await platform.sleep(6_000)
       const addresses = await (await machine.started).httpAddresses(APP, new AbortController().signal)
-      expect([await hostsOf(platform), addresses]).toEqual([[1, 2], [{ address: 'shop:1' }]])
+      expect([await hostsOf(platform), addresses]).toMatchObject([[1, 2], [{ address: 'shop:1' }]])
     }))
 })
 
@@ -233,7 +233,7 @@ it.each([
   ['several apps', ['a', 'b', 'c', 'd'], 1],
 ])('the hosts of %s move back to a runner that has returned, and then stay', (_, apps, minHosts) =>
   withRunner(async (platform, first) => {
-    await Promise.all(apps.map((app) => platform.deploy(program({ minHosts }), { app })))
+    await Promise.all(apps.map((app) => platform.deploy(program({ minHosts, maxHosts: minHosts }), { app })))
     const second = await platform.addMachine()
     await platform.sleep(70_000)
     const half = (apps.length * minHosts) / 2

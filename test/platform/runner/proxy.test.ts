@@ -15,7 +15,8 @@ async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number
 
 it('holds a bounded number of connections until a host is up, and skips a dead host', async () => {
   const addresses = ['127.0.0.1:1']
-  const { proxy, url } = await startProxy(async () => addresses.map((address) => ({ address })), 60_000)
+  const lost = new AbortController().signal
+  const { proxy, url } = await startProxy(async () => addresses.map((address) => ({ address, lost })), 60_000)
   const body = 'x'.repeat(200_000)
   const held = fetch(url, { method: 'POST', body })
   await expect.poll(() => proxy.waiting).toBe(1)
@@ -25,6 +26,15 @@ it('holds a bounded number of connections until a host is up, and skips a dead h
   onTestFinished(() => void host.close())
   addresses.push(await listenOn(host, ANY_PORT, 'a host'))
   expect(await (await held).text()).toBe(body)
+})
+
+it('ends a connection that waits for a host which is declared dead', async () => {
+  const lost = new AbortController()
+  const host = createServer(() => lost.abort())
+  onTestFinished(() => void host.close())
+  const address = await listenOn(host, ANY_PORT, 'a host')
+  const { url } = await startProxy(async () => [{ address, lost: lost.signal }], 60_000)
+  await expect(fetch(url)).rejects.toThrow('fetch failed')
 })
 
 it('says where to look if no host comes up in time', async () => {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { consumer, entity, fn, graph, limit, task } from '../../../src/app/index.js'
+import { every } from '../../../src/app/runtime/base/timing.js'
 import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { setStopped, updateEnv } from '../../../src/platform/deploy/operations.js'
@@ -59,7 +60,7 @@ describe('a sleeping app', () => {
       await call
       expect(platform.cluster.nowMs - openedMs).toBeLessThan(30)
       await platform.untilAsleep()
-      expect(await (await machine.started).httpAddresses(APP, new AbortController().signal)).toEqual([
+      expect(await (await machine.started).httpAddresses(APP, new AbortController().signal)).toMatchObject([
         { address: 'shop:3' },
       ])
     }))
@@ -189,6 +190,25 @@ describe('a runner', () => {
       },
       { memoryMb: 200 },
     ))
+
+  it('waits for a host whose release takes minutes to download', () =>
+    withRunner(async (platform, machine) => {
+      await platform.deploy(exporting(note()))
+      await platform.untilAsleep()
+      const start = machine.start.bind(machine)
+      const kills: string[] = []
+      machine.start = (_, events) => {
+        every(machine.process.clock, 1_000, () => platform.cluster.nowMs < downloadedMs && events.onDownloading?.())
+        machine.start = start
+        return { stop() {}, kill: (reason) => kills.push(reason) }
+      }
+      const downloadedMs = platform.cluster.nowMs + 90_000
+      await platform.db.put(deployKeys.wake(APP), null)
+      await platform.sleep(100_000)
+      expect(kills).toEqual([])
+      await platform.sleep(30_000)
+      expect(kills).toEqual(['it did not start within 30 s'])
+    }))
 
   it('keeps its hosts through a store outage, and so does its peer', () =>
     withRunner(async (platform) => {

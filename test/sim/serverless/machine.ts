@@ -12,6 +12,7 @@ import type {
   HostLaunch,
   HostProcess,
   InspectOptions,
+  Probe,
   ProcessEvents,
   Processes,
   ReleaseSource,
@@ -49,6 +50,12 @@ export interface Program {
 export interface MachineWorld {
   readonly hosts: SimHosts
   readonly random: SeededRandom
+  readonly network: {
+    readonly machines: Map<string, Machine>
+    readonly gateways: Map<string, Child>
+    applyCuts(): void
+    probe(from: Machine, ...args: Parameters<Probe>): void
+  }
   programOf(source: ReleaseSource): Promise<Program>
 }
 
@@ -78,6 +85,8 @@ export class Machine implements Processes {
   readonly migrations = { started: 0, running: 0 }
   /** Called before each use of the store by the runner. See `intercept`. */
   beforeCall: Parameters<typeof intercept>[1] = () => {}
+  /** The endpoint of the node on this machine, if it has one. */
+  node: string | null = null
   readonly world: MachineWorld
   readonly #db: Holdfast
 
@@ -87,18 +96,28 @@ export class Machine implements Processes {
     this.name = options.name
     this.world = world
     this.process = process
+    world.network.machines.set(this.name, this)
     const ports = {
       db: intercept(new HoldfastClient(core, 'msgpack'), (method, argument) => this.beforeCall(method, argument)),
       clock: process.clock,
       logger: { log: (level: string, text: string) => cluster.trace.event(cluster.nowMs, this.name, level, text) },
       processes: this,
+      probe: this.#probe,
     }
     this.#db = ports.db
     this.started = retryTransient(
       ports,
       () => true,
-      () => startRunner(ports, options),
+      () => startRunner(ports, { ...options, probeAddress: this.name }),
     )
+  }
+
+  readonly #probe: Probe = (address, onAccepted) => {
+    let isWanted = true
+    this.world.network.probe(this, address, () => this.process.enter(() => isWanted && onAccepted()))
+    return () => {
+      isWanted = false
+    }
   }
 
   async inspect(
@@ -161,6 +180,7 @@ export class Machine implements Processes {
 
 /** A host process, which takes a random time to boot and to react to a stop. */
 export class Child implements HostProcess {
+  readonly machine: Machine
   readonly launch: HostLaunch
   host: SimHost | null = null
   isStopping = false
@@ -168,12 +188,11 @@ export class Child implements HostProcess {
   ignoresPlan = false
   /** A program sets this to act once its host has opened. */
   onReady = () => {}
-  readonly #machine: Machine
   readonly #events: ProcessEvents
   #hasExited = false
 
   constructor(machine: Machine, launch: HostLaunch, events: ProcessEvents) {
-    this.#machine = machine
+    this.machine = machine
     this.launch = launch
     this.#events = events
     const boot = () => void this.#run().catch((error) => this.kill(messageOf(error)))
@@ -182,20 +201,20 @@ export class Child implements HostProcess {
 
   stop(): void {
     this.isStopping = true
-    void this.#sleep(this.#machine.world.random.between(0, 200)).then(() => this.#close())
+    void this.#sleep(this.machine.world.random.between(0, 200)).then(() => this.#close())
   }
 
   /** Blocks the event loop for ever. The runner kills the process after a while, as a real one does. */
   hang(): void {
     this.host!.pause()
-    this.#machine.process.clock.setTimer(HUNG_MS, () => this.kill('did not respond for 30 s and was killed'))
+    this.machine.process.clock.setTimer(HUNG_MS, () => this.kill('did not respond for 30 s and was killed'))
   }
 
   kill(reason: string, cause?: { isCausedByInput: boolean }): void {
     this.#emit(() => this.#events.onExit(reason, cause))
     this.#hasExited = true
     this.host?.crash()
-    this.#machine.children.delete(this)
+    this.machine.children.delete(this)
   }
 
   async #close(): Promise<void> {
@@ -205,7 +224,7 @@ export class Child implements HostProcess {
   }
 
   async #run(): Promise<void> {
-    const { world } = this.#machine
+    const { world } = this.machine
     const { app, tasks, graceMs, id, generation } = this.launch
     const all = (await world.programOf(this.launch)).load({
       ...this.launch,
@@ -231,6 +250,8 @@ export class Child implements HostProcess {
       limits: HOST_LIMITS,
     })
     this.host = world.hosts.all.at(-1)!
+    world.network.applyCuts()
+    world.network.gateways.set(`${app}:${id}`, this)
     await opened
     void follower.dismissed.then(() => (this.ignoresPlan ? undefined : this.#close()))
     this.onReady()
@@ -243,7 +264,7 @@ export class Child implements HostProcess {
   }
 
   #emit(event: () => void): void {
-    if (!this.#hasExited) this.#machine.process.clock.defer(event)
+    if (!this.#hasExited) this.machine.process.clock.defer(event)
   }
 
   #sleep(ms: number): Promise<void> {

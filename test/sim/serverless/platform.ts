@@ -18,6 +18,7 @@ import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { chunkNames, chunksNamed } from './chunks.js'
 import { type Child, Machine, type MachineWorld, type Program } from './machine.js'
+import { MachineNetwork } from './network.js'
 
 export const APP = 'shop'
 export const MAX_HOSTS = 3
@@ -30,6 +31,7 @@ export class Platform implements MachineWorld {
   readonly cluster: SimCluster
   readonly hosts: SimHosts
   readonly random: SeededRandom
+  readonly network: MachineNetwork
   readonly db: Holdfast
   readonly clock: Clock
   readonly counts: Record<string, number> = {}
@@ -40,6 +42,7 @@ export class Platform implements MachineWorld {
   constructor(options: SimClusterOptions | SimCluster) {
     this.cluster = options instanceof SimCluster ? options : new SimCluster({ limits: STORE_LIMITS, ...options })
     this.hosts = new SimHosts(this.cluster)
+    this.network = new MachineNetwork(this.cluster.network)
     this.random = this.cluster.random.fork('platform')
     const { core, process } = this.cluster.clientCore()
     this.db = new HoldfastClient(core, 'msgpack')
@@ -61,7 +64,14 @@ export class Platform implements MachineWorld {
 
   async addMachine(options: Partial<RunnerOptions> = {}): Promise<Machine> {
     const name = `runner ${this.#machines.length + 1}-${this.random.below(1_000)}`
-    const machine = new Machine(this, { name, apps: null, memoryMb: 1_000, publicKey: null, ...options })
+    const machine = new Machine(this, {
+      name,
+      apps: null,
+      memoryMb: 1_000,
+      publicKey: null,
+      httpApps: [APP],
+      ...options,
+    })
     this.#machines.push(machine)
     await machine.started
     return machine

@@ -11,6 +11,7 @@ await runSuite({
     ...Object.keys(CAUSES).map((name) => `work: ${name}`),
     'badRelease',
     'unreachableRunner',
+    'networkFault',
     'calls at maxHosts',
     'refusals',
   ],

@@ -5,6 +5,7 @@ import { badRelease, unreachableRunner } from './failing.js'
 import { Model } from './model.js'
 import { Platform } from './platform.js'
 import { scheduledRuns } from './scheduling.js'
+import { networkFault } from './serving.js'
 import { callDuringShutdown, lateCommit, pendingWork } from './waking.js'
 
 /** Seeds take these in turn. Every other one checks the main promise: that no pending work is forgotten. */
@@ -17,13 +18,15 @@ const SCENARIOS = [
   scheduledRuns,
   badRelease,
   unreachableRunner,
+  networkFault,
 ].flatMap((other) => [pendingWork, other])
 
 /** Runs one scenario with up to three runners, and then checks that all apps go to sleep with consistent rows. */
 export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
-  const platform = new Platform({ seed, keepEvents, nodes: new SeededRandom(seed).fork('nodes').pick([1, 1, 3]) })
-  const { cluster, random, counts } = platform
   const scenario = SCENARIOS[(seed - 1) % SCENARIOS.length]!
+  const nodes = scenario === networkFault ? 3 : new SeededRandom(seed).fork('nodes').pick([1, 1, 3])
+  const platform = new Platform({ seed, keepEvents, nodes })
+  const { cluster, random, counts } = platform
   const run = async () => {
     platform.count(scenario.name)
     await Promise.all(Array.from({ length: 1 + random.below(3) }, () => platform.addMachine()))

@@ -115,6 +115,7 @@ export async function callDuringShutdown(platform: Platform, model: Model): Prom
   const { random } = platform
   await platform.deploy(model.program(), { minHealthyTime: 0 })
   const counter = (await platform.addCaller()).entity('counter', 'x')
+  const hostsPerWake = Math.min(2, platform.machines.length)
   for (let round = 1; round <= 6; round++) {
     await platform.until('the host is stopping', () => platform.children().every(({ isStopping }) => isStopping))
     await platform.sleep(random.between(0, random.pick([10, 200])))
@@ -126,6 +127,9 @@ export async function callDuringShutdown(platform: Platform, model: Model): Prom
     ])
     platform.check(count === round, `call ${round} was counted as call ${count}`)
     const { lastHostId } = platform.plans.get(APP)!
-    platform.check(lastHostId <= 1 + round, `${lastHostId} hosts were planned for a deploy and ${round} calls`)
+    platform.check(
+      lastHostId <= hostsPerWake * (1 + round),
+      `${lastHostId} hosts were planned for a deploy and ${round} calls`,
+    )
   }
 }

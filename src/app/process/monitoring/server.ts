@@ -19,7 +19,12 @@ export { PrometheusHostMetrics } from './prometheus.js'
 
 const LIMITS = { stallMs: 5_000, uploadMsMax: 5_000, uploadBytesPerSecondMin: 1_024, connectionsMax: 128 }
 
+/** Returns why a process should get no requests, or none for the given app. Null means that it is ready. */
+type ReadinessCheck = (app?: string) => string | null
+
 interface MetricsServerDeps {
+  /** Adds `/readyz` and `/readyz/APP`. */
+  readonly whyNotReady?: ReadinessCheck | undefined
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly admit: Authenticate
@@ -31,16 +36,16 @@ interface MetricsServerDeps {
  */
 export async function openMetricsServer(
   db: Holdfast,
-  options: { app?: string | undefined; insecure: boolean; logger: Logger },
+  options: { app?: string | undefined; insecure: boolean; logger: Logger; whyNotReady?: ReadinessCheck },
   render: () => Promise<string>,
 ) {
-  const { app = 'any', insecure } = options
+  const { app = 'any', insecure, whyNotReady } = options
   const logger = new NodeLogger(options.logger, () => null, realClock)
   const security = await openListenerSecurity(db, { app, hosts: [], insecure, logger })
-  return new MetricsServer({ render }, { ...security, logger })
+  return new MetricsServer({ render }, { ...security, logger, whyNotReady })
 }
 
-/** Serves `/metrics`. With TLS it requires the `monitor` permission, as a node does. */
+/** Serves `/metrics`. As on a node, that requires the `monitor` permission with TLS, whereas `/readyz` is open to all. */
 export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   readonly metrics: Metrics
   readonly #deps: MetricsServerDeps
@@ -50,7 +55,8 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   constructor(metrics: Metrics, deps: MetricsServerDeps) {
     this.metrics = metrics
     this.#deps = deps
-    this.#server = createHonoServer(this.#createRoutes().fetch, LIMITS)
+    // The health checks of some load balancers have no Host header.
+    this.#server = createHonoServer(this.#createRoutes().fetch, LIMITS, { hostname: 'localhost' })
   }
 
   /** Starts listening, and returns the URL to scrape. */
@@ -68,6 +74,7 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   }
 
   #createRoutes() {
+    const { whyNotReady } = this.#deps
     const processRegistry = processMetrics()
     return new Hono<{ Bindings: HttpBindings }>()
       .get('/metrics', async (c) => {
@@ -78,7 +85,12 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
         const sections = await Promise.all([this.metrics.render(), processRegistry.metrics()])
         return c.body(sections.join('\n'), 200, { 'content-type': processRegistry.contentType })
       })
-      .notFound((c) => c.text('available: GET /metrics\n', 404))
+      .get('/readyz/:app?', (c) => {
+        if (whyNotReady === undefined) return c.notFound()
+        const reason = whyNotReady(c.req.param('app'))
+        return reason === null ? c.json({ ready: true }) : c.json({ ready: false, reason }, 503)
+      })
+      .notFound((c) => c.text(`available: GET /metrics${whyNotReady ? ', /readyz, /readyz/APP' : ''}\n`, 404))
       .onError((error, c) => {
         if (!(error instanceof HoldfastError)) {
           this.#log(error)

@@ -17,6 +17,8 @@ export interface HostLoad {
   readonly queued: Readonly<Record<string, number>>
   /** Its open WebSockets, if it has a gateway. */
   readonly sockets?: number
+  /** The DNS names and IP addresses in the certificate of its gateway, if that has TLS. */
+  readonly certificateNames?: readonly string[]
   /** The measured memory of the subprocesses of its isolated tasks, in MiB. */
   readonly subprocessMb?: number
   /** Describes an index that is new in the host's release, while it and the earlier hosts are building it. */

@@ -3,7 +3,7 @@ import { messageOf } from '../../../app/model/entity/outcome.js'
 import { appendLogs, LOG_RETENTION, type LogLine, trimLogs } from '../../deploy/logs.js'
 import type { RunnerPorts } from '../ports.js'
 
-type LogStoreDeps = Omit<RunnerPorts, 'processes'>
+type LogStoreDeps = Pick<RunnerPorts, 'db' | 'clock' | 'logger'>
 
 /** Writes the logs of a runner's processes to the store, and keeps them within their retention. */
 export class LogStore {

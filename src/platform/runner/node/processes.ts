@@ -1,8 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../../app/model/entity/outcome.js'
+import { every } from '../../../app/runtime/base/timing.js'
 import { AUDIT } from '../../../common/access/audit.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
+import type { PortRange } from '../../../common/process/port-range.js'
 import type { ManifestRow } from '../../deploy/rows.js'
 import type { HostLaunch, HostProcess, InspectOptions, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
 import { BundleCache } from './bundle-cache.js'
@@ -17,12 +19,15 @@ import { SparePool } from './spare-pool.js'
 const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
 /** How long a stopping runner tries to store the last lines of its hosts. */
 const FLUSH_TIMEOUT_MS = 3_000
+const DOWNLOAD_REPORT_MS = 1_000
 
 export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
   /** The host name or IP address on which hosts listen. */
   readonly listen: string
   /** The host name or IP address at which callers reach them. The default is `listen`. */
   readonly advertise?: string | undefined
+  /** The ports on which they listen. Without them, the system chooses. */
+  readonly hostPorts?: PortRange | undefined
   readonly insecure: boolean
   readonly spares: number
   /** Lets a debugger attach to the host of one app. */
@@ -46,6 +51,7 @@ interface Job {
   /** Aborting it kills the process, and its reason becomes the reason of the exit. */
   readonly controller: AbortController
   readonly debugProxy?: DebugProxy | undefined
+  readonly onDownloading?: () => void
   request(load: LoadRequest): ToChild
   onMessage(message: FromChild, child: Child): void
 }
@@ -129,10 +135,10 @@ export class NodeProcesses implements Processes {
   }
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
-    const { listen, advertise = listen, insecure, logger, hasMetrics = false } = this.#deps
+    const { listen, advertise = listen, hostPorts, insecure, logger, hasMetrics = false } = this.#deps
     const { app, id, generation, tasks, graceMs, requestGraceMs = graceMs, memoryMb } = launch
     const name = `host-${launch.id}`
-    const network = { listen, advertise, insecure }
+    const network = { listen, advertise, hostPorts, insecure }
     const assignment = { app, id, generation, tasks, graceMs, requestGraceMs }
     const isDebugged = this.#deps.debugProxy?.app === app && tasks === null
     const debugProxy = isDebugged ? this.#deps.debugProxy : undefined
@@ -145,6 +151,7 @@ export class NodeProcesses implements Processes {
       controller: new AbortController(),
       logs: this.#collectorFor(launch, name),
       memoryMb,
+      onDownloading: () => events.onDownloading?.(),
       request: (load) => ({ kind: 'host', ...load, ...network, ...assignment, name, hasMetrics, isDebugged }),
       onMessage: (message, child) => {
         // A host may also stop by itself, after reading its plan.
@@ -193,17 +200,23 @@ export class NodeProcesses implements Processes {
   }
 
   /** Runs a job's process, and resolves with the reason of its exit. Rejects if the release could not be prepared. */
-  async #run({ source, logs, memoryMb, controller: { signal }, debugProxy, request, onMessage }: Job): Promise<string> {
+  async #run(job: Job): Promise<string> {
+    const { source, logs, memoryMb, debugProxy, request, onMessage } = job
+    const { signal } = job.controller
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
     logs.setSecrets(secrets)
     // A new process loads the library while the bundle is downloaded.
     const child = this.#spares.take(env)
     signal.addEventListener('abort', () => child.kill(String(signal.reason)))
-    const location = await this.#cache.fetch(source, child.exited).catch((error: unknown) => {
-      child.kill(messageOf(error))
-      throw error
-    })
+    const stopReporting = every(this.#deps.clock, DOWNLOAD_REPORT_MS, () => job.onDownloading?.())
+    const location = await this.#cache
+      .fetch(source, child.exited)
+      .finally(stopReporting)
+      .catch((error: unknown) => {
+        child.kill(messageOf(error))
+        throw error
+      })
     child.assign({
       request: request({ ...location, env, maskedTexts: logs.maskedTexts }),
       memoryMb,

@@ -2,6 +2,7 @@
 
 import type { HostLoad } from '../../../app/runtime/base/load.js'
 import type { LogLevel } from '../../../common/base/ports.js'
+import type { PortRange } from '../../../common/process/port-range.js'
 import type { Manifest } from '../../deploy/manifest.js'
 import type { ReplayReport } from '../../deploy/rows.js'
 import type { InspectOptions } from '../ports.js'
@@ -37,6 +38,8 @@ export interface HostRequest extends LoadRequest {
   readonly listen: string
   /** The host name or IP address that others dial. */
   readonly advertise: string
+  /** The ports to listen on. Without them, the system chooses. */
+  readonly hostPorts: PortRange | undefined
   readonly insecure: boolean
   /** Names the host in logs, metrics and lists. */
   readonly name: string

@@ -1,11 +1,12 @@
-import { once } from 'node:events'
-import { connect, createServer, type Socket } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { networkOf } from '../../../app/http/admission/client-address.js'
-import { proxyPreamble } from '../../../app/http/admission/connections.js'
+import { drainPreamble, proxyPreamble } from '../../../app/http/admission/connections.js'
 import { listenOn } from '../../../app/http/server.js'
+import { onAbort } from '../../../common/base/abort.js'
 import { type HostPort, isLoopback, parseAddress } from '../../../common/process/addresses.js'
-import type { Runner } from '../types.js'
+import type { HostGateway, Runner } from '../types.js'
+import { dial } from './dial.js'
 
 /** `waitingMax` applies to each client address, so that a flood from one does not turn the others away. */
 const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
@@ -13,7 +14,13 @@ const CONNECT_TIMEOUT_MS = 2_000
 const RETRY_DELAY_MS = 50
 /** How long a client may take to read the rest of a response, after the other side has closed. */
 const LINGER_MS = 5_000
+const DRAIN_INTERVAL_MS = 500
 const TLS_HANDSHAKE = 0x16
+
+interface Upstream {
+  readonly gateway: HostGateway
+  readonly socket: Socket
+}
 
 /**
  * Gives an app a fixed HTTP port: accepts a connection, wakes the app if necessary, and pipes the bytes to one of its
@@ -27,9 +34,9 @@ export class HttpProxy {
   readonly #limits: typeof LIMITS
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => void this.#accept(client))
   readonly #clients = new Set<Socket>()
+  readonly #upstreams = new Set<Upstream>()
   readonly #waitingByNetwork = new Map<string, number>()
   #isLoopback = false
-  #turn = 0
 
   constructor(runner: Pick<Runner, 'httpAddresses'>, app: string, limits = LIMITS) {
     this.app = app
@@ -45,6 +52,23 @@ export class HttpProxy {
     // A failure to accept one connection, such as EMFILE, must not end the runner.
     this.#server.on('error', () => {})
     return bound
+  }
+
+  /**
+   * Stops listening, and has the hosts close the open connections between two requests. Resolves when none is left, or
+   * once `signal` aborts.
+   */
+  async drain(signal: AbortSignal): Promise<void> {
+    this.#server.close()
+    // The request is repeated, for the connections that were still being opened or were in the middle of a response.
+    while (this.#clients.size > 0 && !signal.aborted) {
+      const keys = new Map([...this.#upstreams].map(({ gateway }) => [gateway.address, gateway.proxyKey]))
+      const requests = [...keys].flatMap(([address, key]) =>
+        key === undefined ? [] : dial(address).end(drainPreamble(key)),
+      )
+      await sleep(DRAIN_INTERVAL_MS)
+      for (const request of requests) request.destroy()
+    }
   }
 
   close(): void {
@@ -66,12 +90,24 @@ export class HttpProxy {
     if ((this.#waitingByNetwork.get(network) ?? 0) >= this.#limits.waitingMax) return this.#refuse(client)
     const timer = setTimeout(() => wait.abort(), this.#limits.waitMs)
     this.#countWaiting(network, 1)
-    const host = await this.#connectToHost(remoteAddress, wait.signal)
+    const upstream = await this.#connectToHost(wait.signal)
     this.#countWaiting(network, -1)
     clearTimeout(timer)
-    if (client.destroyed) host?.destroy()
-    else if (host === null) this.#refuse(client)
-    else splice(client, host)
+    if (client.destroyed) upstream?.socket.destroy()
+    else if (upstream === null) this.#refuse(client)
+    else this.#forward(client, remoteAddress, upstream)
+  }
+
+  #forward(client: Socket, clientAddress: string, upstream: Upstream): void {
+    const { gateway, socket } = upstream
+    if (gateway.proxyKey !== undefined) socket.write(proxyPreamble(gateway.proxyKey, clientAddress))
+    const unsubscribe = onAbort(gateway.lost, () => client.destroy())
+    this.#upstreams.add(upstream)
+    client.once('close', () => {
+      unsubscribe()
+      this.#upstreams.delete(upstream)
+    })
+    splice(client, socket)
   }
 
   #countWaiting(network: string, change: 1 | -1): void {
@@ -82,18 +118,15 @@ export class HttpProxy {
   }
 
   /** Tries the hosts in turn. That is safe because no byte of the request has been sent yet. */
-  async #connectToHost(clientAddress: string, signal: AbortSignal): Promise<Socket | null> {
+  async #connectToHost(signal: AbortSignal): Promise<Upstream | null> {
     while (!signal.aborted) {
-      const addresses = (await this.#runner.httpAddresses(this.app, signal))
-        .map(({ address, proxyKey }) => ({ ...parseAddress('the address of a host', address), proxyKey }))
+      const gateways = await this.#runner.httpAddresses(this.app, signal)
+      if (gateways.length === 0) break
+      for (const gateway of gateways) {
         // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
-        .filter(({ host }) => this.#isLoopback || !isLoopback(host))
-      if (addresses.length > 0) {
-        const turn = this.#turn++
-        const { proxyKey, ...address } = addresses[turn % addresses.length]!
-        const socket = await dial(address)
-        if (proxyKey !== undefined) socket?.write(proxyPreamble(proxyKey, clientAddress))
-        if (socket !== null) return socket
+        if (!this.#isLoopback && isLoopback(parseAddress('the address of a host', gateway.address).host)) continue
+        const socket = await connectTo(gateway, signal)
+        if (socket !== null) return { gateway, socket }
       }
       await sleep(RETRY_DELAY_MS)
     }
@@ -111,15 +144,17 @@ export class HttpProxy {
   }
 }
 
-async function dial(address: HostPort): Promise<Socket | null> {
-  const socket = connect({ ...address, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 })
-  try {
-    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) })
-    return socket
-  } catch {
-    socket.destroy()
-    return null
-  }
+/** Returns null if the host refuses, does not answer in time or is declared dead, or if `signal` aborts. */
+async function connectTo({ address, lost }: HostGateway, signal: AbortSignal): Promise<Socket | null> {
+  if (lost.aborted || signal.aborted) return null
+  const socket = dial(address)
+  const giveUp = () => socket.destroy()
+  const timer = setTimeout(giveUp, CONNECT_TIMEOUT_MS)
+  const subscriptions = [onAbort(lost, giveUp), onAbort(signal, giveUp)]
+  await new Promise((resolve) => socket.once('connect', resolve).once('close', resolve))
+  clearTimeout(timer)
+  for (const unsubscribe of subscriptions) unsubscribe()
+  return socket.destroyed ? null : socket
 }
 
 function splice(client: Socket, host: Socket): void {
@@ -128,7 +163,6 @@ function splice(client: Socket, host: Socket): void {
   // The idle timeout below would not stop a client that keeps sending.
   client.once('finish', () => setTimeout(() => client.destroy(), LINGER_MS).unref())
   // After an error too, deliver what the host has sent: it may have rejected a request without reading all of it.
-  host.on('error', () => {})
   host.once('close', () =>
     client
       .setTimeout(LINGER_MS, () => client.destroy())

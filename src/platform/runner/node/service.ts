@@ -1,6 +1,8 @@
 /** Assembles a runner from real child processes, HTTP ports and a metrics endpoint. */
 import { randomBytes } from 'node:crypto'
+import type { AddressInfo } from 'node:net'
 import { hostname, totalmem } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { openMetricsServer } from '../../../app/process/monitoring/server.js'
 import { requirePermission } from '../../../app/process/security.js'
 import { every } from '../../../app/runtime/base/timing.js'
@@ -10,9 +12,17 @@ import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { checkLoopbackOnly, type HostPort, isLoopback, isWildcard } from '../../../common/process/addresses.js'
+import {
+  checkLoopbackOnly,
+  formatAddress,
+  type HostPort,
+  isLoopback,
+  isWildcard,
+} from '../../../common/process/addresses.js'
+import type { PortRange } from '../../../common/process/port-range.js'
 import { startRunner } from '../runner.js'
 import type { Runner, RunnerOptions } from '../types.js'
+import { listenForProbes, probe } from './dial.js'
 import { LogStore } from './log-store.js'
 import { mergeMetrics, renderRunnerMetrics } from './metrics.js'
 import { currentPlatform } from './platform.js'
@@ -20,8 +30,16 @@ import { NodeProcesses, type ProcessOptions } from './processes.js'
 import { HttpProxy } from './proxy.js'
 
 const TRIM_INTERVAL_MS = 600_000
+/** A stopping runner goes on accepting connections for this long, while load balancers notice that it is not ready. */
+const UNREADY_MS = 5_000
 /** The rest is for the runner itself, its spares, and the operating system. */
 const HOSTS_MEMORY_RATIO = 0.75
+
+/**
+ * The default of `hostPorts` outside loopback. These lie just below the ports of a node, and outside those that systems
+ * give to outgoing connections.
+ */
+export const DEFAULT_HOST_PORTS: PortRange = { first: 7100, last: 7399 }
 
 export interface RunnerServiceOptions extends ProcessOptions, Pick<RunnerOptions, 'apps' | 'maxGraceMs'> {
   /** The HTTP port of each app that has one, on the address `listen`. */
@@ -35,7 +53,7 @@ export interface RunnerService {
   /** The URL of each app in `http`. */
   readonly urls: ReadonlyMap<string, string>
   readonly metricsUrl: string | null
-  /** Hands the apps over to other runners, and kills the hosts that still run after `timeoutMs`. */
+  /** Hands the apps over to other runners. It kills the hosts and ends the connections that are left after `timeoutMs`. */
   close(timeoutMs: number): Promise<void>
 }
 
@@ -46,7 +64,8 @@ export function defaultMemoryMb(): number {
 
 /** @throws HoldfastError `INVALID_ARGUMENT` for unsafe options, `UNAVAILABLE` for a port in use. */
 export async function startRunnerService(db: Holdfast, options: RunnerServiceOptions): Promise<RunnerService> {
-  const { apps, memoryMb, maxGraceMs, logger } = options
+  const { apps, memoryMb, maxGraceMs, logger, listen, advertise = listen } = options
+  const hostPorts = options.hostPorts ?? (isLoopback(listen) ? undefined : DEFAULT_HOST_PORTS)
   const hasTls = connectionOf(db).credentials.certs !== undefined
   checkOptions(options, hasTls)
   for (const app of apps ?? ['*']) await requirePermission(db, 'runner', app)
@@ -54,30 +73,49 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
   const name = `${hostname()}-${randomBytes(4).toString('hex')}`
   const publicKey = options.secretsKey?.publicKey ?? null
   const logs = new LogStore({ db, clock, logger })
-  const processes = new NodeProcesses({ ...options, db, clock, logs, hasMetrics: options.metrics !== undefined })
+  const processes = new NodeProcesses({
+    ...options,
+    hostPorts,
+    db,
+    clock,
+    logs,
+    hasMetrics: options.metrics !== undefined,
+  })
   const closers: (() => unknown)[] = [() => processes.close()]
+  const proxies: HttpProxy[] = []
   let started: Runner | undefined
   const close = async (timeoutMs: number) => {
     try {
-      await started?.close(timeoutMs)
+      // If no other runner can take an app's clients, its connections stay until their hosts close them.
+      const replaceable = proxies.filter(({ app }) => started?.hasHttpPeer(app))
+      const unreadyMs = options.metrics === undefined ? 0 : Math.min(UNREADY_MS, timeoutMs / 2)
+      await started?.close(timeoutMs, drainProxies(replaceable, { unreadyMs, timeoutMs }))
     } finally {
       await Promise.all(closers.map((closeOne) => closeOne()))
     }
   }
   try {
-    const registration = { name, apps, memoryMb, publicKey, platform: currentPlatform() }
-    const runner = await startRunner({ db, clock, logger, processes }, { ...registration, maxGraceMs })
+    const probed = await listenForProbes(listen, hostPorts)
+    closers.push(() => probed.close())
+    const probeAddress = formatAddress({ host: advertise, port: (probed.address() as AddressInfo).port })
+    const network = { address: advertise, probeAddress, httpApps: [...options.http.keys()] }
+    const registration = { name, apps, memoryMb, publicKey, platform: currentPlatform(), ...network }
+    const runner = await startRunner({ db, clock, logger, processes, probe }, { ...registration, maxGraceMs })
     started = runner
     closers.push(every(clock, TRIM_INTERVAL_MS, () => void logs.trim(runner.demand().map(({ app }) => app))))
-    const proxies = [...options.http.keys()].map((app) => new HttpProxy(runner, app))
+    proxies.push(...network.httpApps.map((app) => new HttpProxy(runner, app)))
     const urls = new Map<string, string>()
     for (const proxy of proxies) {
-      const address = await proxy.listen({ host: options.listen, port: options.http.get(proxy.app)! })
+      const address = await proxy.listen({ host: listen, port: options.http.get(proxy.app)! })
       closers.push(() => proxy.close())
       urls.set(proxy.app, `${hasTls ? 'https' : 'http'}://${address}`)
     }
     if (options.metrics === undefined) return { name, urls, metricsUrl: null, close }
-    const server = await openMetricsServer(db, { ...options, app: apps?.[0] }, async () =>
+    const whyNotReady = (app?: string) =>
+      app === undefined || options.http.has(app)
+        ? runner.whyNotReady(app)
+        : 'the runner has no --http port for this app'
+    const server = await openMetricsServer(db, { ...options, app: apps?.[0], whyNotReady }, async () =>
       mergeMetrics([await renderRunnerMetrics(runner, memoryMb, proxies), ...(await processes.scrapeHosts())]),
     )
     closers.push(() => server.close())
@@ -86,6 +124,16 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
     await close(0)
     throw error
   }
+}
+
+async function drainProxies(
+  proxies: readonly HttpProxy[],
+  { unreadyMs, timeoutMs }: { unreadyMs: number; timeoutMs: number },
+): Promise<void> {
+  if (proxies.length === 0) return
+  const deadline = AbortSignal.timeout(timeoutMs)
+  await sleep(unreadyMs)
+  await Promise.all(proxies.map((proxy) => proxy.drain(deadline)))
 }
 
 function checkOptions(

@@ -72,6 +72,7 @@ export async function runHost(
       memoryMb: settings.memoryMb,
       metrics,
       advertisedHost: advertise,
+      ports: request.hostPorts,
       proxyKey,
       isDevelopment: isUnderDevRunner(),
       runnerFd: WATCHDOG_FD,
@@ -89,10 +90,9 @@ export async function runHost(
     const load = hostLoadOf(app)
     const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs, gateway?.sockets.idleMs ?? load.idleMs)
     const sockets = gateway?.sockets.count ?? 0
-    send({
-      kind: 'load',
-      load: { ...load, idleMs, sockets, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 },
-    })
+    const certificateNames = gateway?.certificateNames
+    const measured = { idleMs, sockets, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 }
+    send({ kind: 'load', load: { ...load, ...measured, ...(certificateNames && { certificateNames }) } })
   }
   report()
   setInterval(report, REPORT_INTERVAL_MS)

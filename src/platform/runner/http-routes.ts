@@ -1,0 +1,159 @@
+import { isCertifiedForOthers } from '../deploy/reachability.js'
+import type { PlannedHost } from '../deploy/rows.js'
+import type { AppState } from './app-state.js'
+import { isOverloaded } from './demand.js'
+import type { Membership } from './membership.js'
+import { type RunnerViews, reportOn } from './plan.js'
+import type { RunnerPorts } from './ports.js'
+import { Prober } from './prober.js'
+import { preferredForHttp } from './rollout.js'
+import type { HostGateway } from './types.js'
+
+/** A runner is not ready once it has waited for the store for this long, which is more than an election takes. */
+const STORE_SILENCE_MS = 3_000
+
+/** How well a host suits a new connection, best first. */
+const RANKS = ['local', 'usable', 'wrongCertificate'] as const
+type Rank = (typeof RANKS)[number]
+
+interface HttpRoutesDeps {
+  readonly ports: RunnerPorts
+  readonly membership: Membership
+  readonly apps: ReadonlyMap<string, AppState>
+  /** The apps for which this runner has an HTTP port. */
+  readonly httpApps: readonly string[]
+  runnerViews(app: string): RunnerViews
+  /** Called when hosts have become reachable or unreachable. */
+  onChange(): void
+}
+
+/** A host that has been offered for connections. */
+interface UsedHost {
+  readonly state: AppState
+  readonly host: PlannedHost
+  readonly lost: AbortController
+}
+
+/**
+ * Decides which hosts get a runner's HTTP connections, when those connections must end, and whether a load balancer
+ * should use this runner at all (decision 0206).
+ */
+export class HttpRoutes {
+  readonly prober: Prober
+  readonly #deps: HttpRoutesDeps
+  readonly #used = new Map<string, UsedHost>()
+  /** Counts the connections of each app, which its best hosts get in turn. */
+  readonly #turns = new Map<string, number>()
+
+  constructor(deps: HttpRoutesDeps) {
+    this.#deps = deps
+    this.prober = new Prober({ ...deps.ports, targets: () => this.#probeTargets(), onChange: deps.onChange })
+  }
+
+  /**
+   * Whether a connection should wait for a host to start. It should not if this runner is cut off, either from the store
+   * or from hosts whose runners are alive, and which nobody will therefore replace.
+   */
+  shouldWait(app: string): boolean {
+    const { membership } = this.#deps
+    if (membership.isCutOff || this.#usableHosts(app).length > 0) return false
+    const ready = this.#readyHosts(app)
+    return (
+      ready.length === 0 || ready.some(({ runner }) => this.prober.isReachable(runner) || membership.isLate(runner))
+    )
+  }
+
+  /** Returns the hosts for a new connection, in the order in which to try them. */
+  choose(app: string): HostGateway[] {
+    const hosts = this.#usableHosts(app)
+    const ranks = this.#ranksOf(app, hosts)
+    const tiers = RANKS.map((rank) => hosts.filter((_, at) => ranks[at] === rank))
+    const turn = this.#turns.get(app) ?? 0
+    this.#turns.set(app, turn + 1)
+    return tiers.flatMap((tier) => rotate(tier, turn)).map((host) => this.#gatewayOf(app, host))
+  }
+
+  /** An app without a host counts as ready, because only a connection wakes it, and no other runner could do better. */
+  whyNotReady(app?: string): string | null {
+    const { membership, apps } = this.#deps
+    if (membership.unansweredMs >= STORE_SILENCE_MS) return 'the store does not answer'
+    if (app === undefined) return null
+    const spec = apps.get(app)?.spec
+    if (!spec || spec.release === null) return 'the app is not deployed'
+    if (spec.isStopped) return 'the app is stopped'
+    const ready = this.#readyHosts(app)
+    const reachable = ready.filter((host) => this.#canReach(host))
+    const isServed = this.#ranksOf(app, reachable).some((rank) => rank !== 'wrongCertificate')
+    return ready.length === 0 || isServed ? null : `its hosts are unreachable; see \`holdfast app status ${app}\``
+  }
+
+  /** Tells the connections to dead hosts to end. Those to a host that has exited end by themselves, after its last bytes. */
+  endLostConnections(): void {
+    const { membership } = this.#deps
+    for (const [key, { state, host, lost }] of this.#used) {
+      const isReplaced = host.runner !== membership.name && state.plan.lostHosts.includes(host.id)
+      const isLost = isReplaced || !this.prober.isReachable(host.runner) || membership.isCutOff
+      if (isLost || !state.plan.hosts.some(({ id }) => id === host.id)) this.#used.delete(key)
+      if (isLost) lost.abort()
+    }
+  }
+
+  #readyHosts(app: string): PlannedHost[] {
+    const hosts = this.#deps.apps.get(app)?.plan.hosts ?? []
+    return hosts.filter(({ phase, httpAddress }) => phase === 'ready' && httpAddress !== null)
+  }
+
+  #canReach({ runner }: PlannedHost): boolean {
+    return this.#deps.membership.isConfirmed(runner) && this.prober.isReachable(runner)
+  }
+
+  #usableHosts(app: string): PlannedHost[] {
+    const { membership, apps, runnerViews } = this.#deps
+    const state = apps.get(app)
+    if (!state?.spec || membership.isCutOff) return []
+    const hosts = state.plan.hosts.filter((host) => this.#canReach(host))
+    return preferredForHttp(state.spec, { ...state.plan, hosts }, runnerViews(app))
+  }
+
+  /** A host on this machine saves a hop, and fails only with this runner. It is preferred until the app must scale out. */
+  #ranksOf(app: string, hosts: readonly PlannedHost[]): Rank[] {
+    const runners = this.#deps.membership.runnersOf(app)
+    const self = runners[0]!
+    const views = this.#deps.runnerViews(app)
+    return hosts.map((host) => {
+      const load = reportOn(host, views)?.load
+      if (host.runner !== self.name)
+        return isCertifiedForOthers(load ?? {}, self, runners) ? 'wrongCertificate' : 'usable'
+      return load && isOverloaded(load, host.memoryMb) ? 'usable' : 'local'
+    })
+  }
+
+  #gatewayOf(app: string, host: PlannedHost): HostGateway {
+    const key = `${app}/${host.id}`
+    const used = this.#used.get(key) ?? { state: this.#deps.apps.get(app)!, host, lost: new AbortController() }
+    this.#used.set(key, used)
+    return { address: host.httpAddress!, proxyKey: host.proxyKey, lost: used.lost.signal }
+  }
+
+  /**
+   * This machine connects to the hosts of an app if it has an HTTP port for it, or one of its hosts. An unreachable runner
+   * stays a target after it has lost its hosts, so that it gets no new ones until it has recovered.
+   */
+  #probeTargets(): Map<string, string> {
+    const { membership, apps, httpApps } = this.#deps
+    const wanted = new Set(this.prober.unreachable)
+    for (const [app, { plan }] of apps) {
+      const runners = plan.hosts.map(({ runner }) => runner)
+      if (httpApps.includes(app) || runners.includes(membership.name)) for (const runner of runners) wanted.add(runner)
+    }
+    // A runner that a backup has brought along belongs to another cluster.
+    const peers = membership.peers.filter(({ name }) => wanted.has(name) && membership.isConfirmed(name))
+    return new Map(
+      peers.flatMap(({ name, probeAddress }) => (probeAddress === undefined ? [] : [[name, probeAddress]])),
+    )
+  }
+}
+
+function rotate<T>(items: readonly T[], turn: number): T[] {
+  return items.map((_, at) => items[(turn + at) % items.length]!)
+}

@@ -1,0 +1,49 @@
+/** Opens a runner's TCP connections to the HTTP gateways of hosts, and to other runners. */
+import type { LookupAddress } from 'node:dns'
+import { connect, createServer, type LookupFunction, type Server, type Socket } from 'node:net'
+import { listenOn } from '../../../app/http/server.js'
+import { BoundedMap } from '../../../common/base/bounded.js'
+import { lookUp } from '../../../common/grpc/name-resolver.js'
+import { parseAddress } from '../../../common/process/addresses.js'
+import { listenOnPort, type PortRange } from '../../../common/process/port-range.js'
+import type { Probe } from '../ports.js'
+
+const KNOWN_NAMES_MAX = 4_096
+const KEEPALIVE_DELAY_MS = 10_000
+
+const lastResults = new BoundedMap<string, LookupAddress[]>(KNOWN_NAMES_MAX)
+
+/** Starts to connect to `host:port`. Errors only close the socket, and destroying it ends the attempt. */
+export function dial(address: string): Socket {
+  const options = { lookup, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_DELAY_MS }
+  return connect({ ...parseAddress('the address of a host', address), ...options }).on('error', () => {})
+}
+
+export const probe: Probe = (address, onAccepted) => {
+  const socket = dial(address).once('connect', () => {
+    socket.destroy()
+    onAccepted()
+  })
+  return () => void socket.destroy()
+}
+
+/** Accepts the probes of other runners. Its port is one of those of hosts, so that a firewall treats them alike. */
+export async function listenForProbes(host: string, ports: PortRange | undefined): Promise<Server> {
+  const server = createServer((socket) => socket.destroy())
+  await listenOnPort(ports ?? 0, (port) => listenOn(server, { host, port }, 'the runner'))
+  // A failure to accept one connection, such as EMFILE, must not end the runner.
+  return server.on('error', () => {})
+}
+
+/** Answers with a name's previous result while it looks the name up again, so that an outage of DNS cuts off no host. */
+const lookup: LookupFunction = (name, { all }, done) => {
+  const fresh = lookUp(name)
+  fresh.then(
+    (found) => lastResults.set(name, found),
+    () => {},
+  )
+  Promise.resolve(lastResults.get(name) ?? fresh).then(
+    (found) => (all ? done(null, found) : done(null, found[0]!.address, found[0]!.family)),
+    (error: NodeJS.ErrnoException) => done(error, []),
+  )
+}

@@ -1,0 +1,42 @@
+/**
+ * Keeps the hosts of an app on machines that can reach each other (decision 0206). Two hosts that reach the store but not
+ * each other both consider every shard theirs. That is safe, but they keep taking the shards from each other, and calls
+ * take seconds. Pure.
+ */
+import { isActive, type Plan } from '../deploy/rows.js'
+import { type RunnerViews, stopHosts } from './plan.js'
+
+/**
+ * Stops the hosts of one runner, if two runners with hosts cannot reach each other. A late runner is left alone: it is
+ * probably dead, and must not be the reason for stopping the hosts that have survived.
+ */
+export function stopPartitionedHosts(plan: Plan, runners: RunnerViews): Plan {
+  const used = runnersWithHosts(plan).filter((name) => !runners.get(name)!.isLate)
+  const cuts = (name: string) => used.filter((other) => arePartitioned(runners, name, other)).length
+  const reports = (name: string) => [...runners.values()].filter(({ unreachable }) => unreachable.includes(name)).length
+  // In a tie, the runner with the oldest host stays.
+  const [worst] = used
+    .filter((name) => cuts(name) > 0)
+    .reverse()
+    .sort((a, b) => cuts(b) - cuts(a) || reports(b) - reports(a))
+  return stopHosts(
+    plan,
+    plan.hosts.filter(({ runner }) => runner === worst),
+  )
+}
+
+/** Hides the free memory of the runners that are partitioned from a host of the app, so that none is placed there. */
+export function withoutPartitionedMemory(plan: Plan, runners: RunnerViews): RunnerViews {
+  const used = runnersWithHosts(plan)
+  const isPartitioned = (name: string) =>
+    !used.includes(name) && used.some((other) => arePartitioned(runners, name, other))
+  return new Map([...runners].map(([name, view]) => [name, isPartitioned(name) ? { ...view, freeMb: 0 } : view]))
+}
+
+function runnersWithHosts({ hosts }: Plan): string[] {
+  return [...new Set(hosts.filter(isActive).map(({ runner }) => runner))]
+}
+
+function arePartitioned(runners: RunnerViews, a: string, b: string): boolean {
+  return runners.get(a)!.unreachable.includes(b) || runners.get(b)!.unreachable.includes(a)
+}
