@@ -136,9 +136,19 @@ services:
       - --secrets-key=/etc/holdfast/runner/secrets.key
       - --app-certs=/etc/holdfast/runner/apps
       - --metrics=0.0.0.0:7900
+      - --host-ports=7100-7399
       - --http=shop=7800
     ports:
       - 127.0.0.1:7800:7800
+    healthcheck:
+      test:
+        - CMD
+        - node
+        - -e
+        - https.get('https://127.0.0.1:7900/readyz', { rejectUnauthorized:false }, (r) => process.exit(r.statusCode === 200 ? 0:1))
+      interval: 10s
+      timeout: 5s
+      start_period: 1m
     restart: unless-stopped
     # Running tasks get one minute to finish.
     stop_grace_period: 90s

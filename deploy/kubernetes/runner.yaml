@@ -69,6 +69,7 @@ spec:
             - --app-certs=/etc/holdfast/apps
             - --metrics=0.0.0.0:7900
             - --memory=3GiB
+            - --host-ports=7100-7399
             - --http=shop=7800
           env:
             - name: POD
@@ -81,9 +82,11 @@ spec:
           ports:
             - { name: metrics, containerPort: 7900 }
             - { name: shop, containerPort: 7800 }
-          # This port opens once the runner has registered. A probe of an app's port would keep the app awake.
+          # A pod is ready for all its apps or for none, so this probe names no app.
           readinessProbe:
-            tcpSocket: { port: metrics }
+            httpGet: { scheme: HTTPS, port: metrics, path: /readyz }
+            periodSeconds: 1
+            failureThreshold: 2
           resources:
             requests: { cpu: "2", memory: 4Gi }
             limits: { memory: 4Gi }

@@ -17,7 +17,13 @@ const cart = (version: number) =>
     { commands: { touch: (ctx) => ctx.emit('touched') } },
   )
 
-function program({ defect = '', version = 1, minHosts = 1, maxHosts = SETTINGS.maxHosts, also = [] as object[] } = {}): Program {
+function program({
+  defect = '',
+  version = 1,
+  minHosts = 1,
+  maxHosts = SETTINGS.maxHosts,
+  also = [] as object[],
+} = {}): Program {
   const load = ({ child, env }: Runtime) => {
     if (child) DEFECTS[env.BAD ? EARLY : defect]?.strike(child, () => false)
     return [cart(version), ...also]
