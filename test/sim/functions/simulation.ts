@@ -30,6 +30,7 @@ const EXPECTED_LINES = [
   /^warn: task .* when it had timed out/,
   /^warn: a task of .* succeeded, but (the|its) result/,
   /^warn: .* the run has ended with \d+ unread signals/,
+  /^warn: the run .* is stuck at /,
   /^warn: .*: (the step .* did not run, because|after the outcome of the run was decided)/,
   /^warn: .* lost a race, but had its effect anyway/,
   /^warn: the handler of the update ask failed/,
