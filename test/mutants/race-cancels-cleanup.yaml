@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/scopes.ts
     text: |-
-      this.#run(SHIELDED, body)
+      this.#run({ branches: [],
     replacement: |-
-      this.#run({ ...SHIELDED, branches: this.current.branches }, body)
+      this.#run({ branches: this.current.branches,
