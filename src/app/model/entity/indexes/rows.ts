@@ -38,9 +38,18 @@ export const indexKeys = {
 
 /** Returns the stored keys of the entries that begin with these values. */
 export function entrySpan(type: TypeKey, indexId: number, values: RowKey): BoundedSpan {
-  // The slice drops the byte that closes the nested tuple. The next element begins with a byte from 1 to 254.
-  const open = encodeTuple(indexKeys.entry(type, indexId, ...values)).slice(0, -1)
-  return { start: storedKey(KEYSPACES.tuple, `${open}\x01`), end: storedKey(KEYSPACES.tuple, `${open}\xff`) }
+  // The slice drops the byte that closes the nested tuple.
+  return spanOfNextElement(encodeTuple(indexKeys.entry(type, indexId, ...values)).slice(0, -1))
+}
+
+/** Returns the stored keys of an index's readiness rows. */
+export function readinessSpan(type: TypeKey, indexId: number): BoundedSpan {
+  return spanOfNextElement(encodeTuple(indexKeys.readiness(type, indexId)))
+}
+
+/** An element of a tuple begins with a byte from 1 to 254, unless it is null. */
+function spanOfNextElement(encoded: string): BoundedSpan {
+  return { start: storedKey(KEYSPACES.tuple, `${encoded}\x01`), end: storedKey(KEYSPACES.tuple, `${encoded}\xff`) }
 }
 
 /** Returns an entity's rows in an index, by their encoded keys. A row's value is what a reader gets. */

@@ -6,7 +6,6 @@
  * filled index. Concurrent reads share that count, and the request for their version.
  */
 import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
-import { storedSpan } from '../../../../client/scans/spans.js'
 import type { RowPage } from '../../../../client/tables/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { notFound } from '../../../../common/base/arguments.js'
@@ -21,7 +20,7 @@ import {
   type RegisteredIndex,
 } from '../../../model/entity/indexes/catalog.js'
 import { signatureOf } from '../../../model/entity/indexes/definition.js'
-import { entrySpan, indexKeys } from '../../../model/entity/indexes/rows.js'
+import { entrySpan, readinessSpan } from '../../../model/entity/indexes/rows.js'
 import { keys } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import type { IndexSelector } from '../../base/messages.js'
@@ -132,7 +131,7 @@ async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at
 /** @throws IndexNotReadyError if the index was incomplete at this version. */
 export async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Promise<void> {
   const { app, type, index, shards } = stored
-  const count = () => countAtVersion(db, storedSpan({ prefix: indexKeys.readiness({ app, type }, index.id) }), at)
+  const count = () => countAtVersion(db, readinessSpan(stored, index.id), at)
   const readyShards = await sharedReadsOf(db).readyShards(`${app}/${type}/${index.id}`, at, count)
   if (readyShards === shards) return
   const status = (await readIndexStatuses(db, stored)).find(({ id }) => id === index.id)
