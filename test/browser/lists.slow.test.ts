@@ -1,7 +1,6 @@
 // The hooks of the guide to lists, in React and against a real server.
-import { createElement, StrictMode, startTransition } from 'react'
-import { createRoot } from 'react-dom/client'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { startTransition } from 'react'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import config, { Auction, payment } from '../../docs/snippets/lists/lists.js'
 import { useBidding, useEndlessList } from '../../docs/snippets/lists/page.js'
@@ -9,6 +8,7 @@ import { createApp, type RunningApp } from '../../src/app/index.js'
 import { type Client, connect } from '../../src/browser/index.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { upTo } from '../app/runtime/entities/fixtures.js'
+import { renderHook } from './render-hook.js'
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -24,31 +24,14 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-/** Mounts a component that calls the hook, and returns an array with the result of each render. */
-function renderHook<Result>(useHook: (client: Client<typeof config>) => Result): Result[] {
+function renderForAnn<Result>(useHook: (client: Client<typeof config>) => Result): Result[] {
   const client = connect<typeof config>(app.url!, { WebSocket, token: () => 'acme:ann' })
-  const results: Result[] = []
-  function Probe(): null {
-    results.push(useHook(client))
-    return null
-  }
-  // Components that render nothing need only this much of a DOM.
-  vi.stubGlobal('window', { HTMLIFrameElement: class {} })
-  const ownerDocument = { addEventListener() {} }
-  const root = createRoot({ nodeType: 1, tagName: 'DIV', ownerDocument, addEventListener() {} } as never)
-  root.render(createElement(StrictMode, null, createElement(Probe)))
-  onTestFinished(async () => {
-    root.unmount()
-    client.close()
-    // React reads `window` in the tasks that it has scheduled.
-    await new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
-    vi.unstubAllGlobals()
-  })
-  return results
+  onTestFinished(() => client.close())
+  return renderHook(() => useHook(client))
 }
 
 it('gives a component one array that grows by a page', async () => {
-  const results = renderHook(useEndlessList)
+  const results = renderForAnn(useEndlessList)
   await expect.poll(() => results.at(-1)?.hasMore).toBe(true)
   await results.at(-1)!.loadMore()
   await results.at(-1)!.loadMore()
@@ -58,7 +41,7 @@ it('gives a component one array that grows by a page', async () => {
 })
 
 it('never flips an optimistic row back', async () => {
-  const results = renderHook(useBidding)
+  const results = renderForAnn(useBidding)
   await expect.poll(() => results.at(-1)?.rows.length).toBe(20)
   for (const price of upTo(10)) {
     await new Promise((resolve) => startTransition(() => results.at(-1)!.bidAction('acme:1', price).then(resolve)))

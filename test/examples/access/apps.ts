@@ -196,6 +196,29 @@ const SNIPPETS: ExposingApp[] = [
     open: [{ operations: ['quote.start'], to: EVERYBODY, reason: 'Anybody may ask for a quote of their own.' }],
   },
   {
+    file: 'docs/snippets/lists/chat.ts',
+    // One attacker's name is a part of the victim's, which a careless comparison would accept.
+    callers: { victim: 'ann:1', 'another user': 'bob', 'another tenant': 'ann' },
+    async prepare(app, victim) {
+      await app.entity('message', `${victim}:first`).post!('lobby', 'Hello')
+      await app.entity('marker', `${victim}:lobby`).read!(1)
+      return { message: `${victim}:first`, marker: `${victim}:lobby` }
+    },
+    inputs: {
+      'message.call.post': ['lobby', 'Hi'],
+      'message.list.history': ['lobby'],
+      'message.list.unread': ['lobby', 0],
+      'marker.call.read': [2],
+    },
+    open: [
+      {
+        operations: ['message.list.history', 'message.list.unread'],
+        to: USERS,
+        reason: 'Every user may read every room.',
+      },
+    ],
+  },
+  {
     file: 'docs/snippets/lists/lists.ts',
     callers: { victim: 'acme:ann', 'another user': 'acme:bob', 'another tenant': 'ac:ann' },
     async prepare(app, victim) {
