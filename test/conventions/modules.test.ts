@@ -369,7 +369,7 @@ describe('a real and a simulated node differ only in their ports', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
     // A node needs neither apps, backups nor the JSON form of values, which `checkReplay` reads.
     const expected =
-      /^src\/(testing\/|app\/|common\/base\/|server\/backup\/|client\/(cluster-id|data\/value-json|scans\/at-version))/
+      /^src\/(testing\/|app\/|common\/base\/|server\/backup\/|client\/(cluster-id|data\/value-json|scans\/at-version|changes\/after-version))/
     expect(onlyTesting.filter((path) => !expected.test(path))).toEqual([])
   })
 

@@ -64,9 +64,10 @@ function removalsOf(exposure: Exposure): Removal[] {
   ]
 }
 
-function listRemovals({ authorize, list: { definition, index, name, prefix, schemas } }: ListExposure): Removal[] {
+function listRemovals({ authorize, list }: ListExposure): Removal[] {
+  const { definition, index, name, prefix, bounds, schemas } = list
   const define = (options: object) => () =>
-    exposeList(definition as never, index.name as never, { prefix, schemas, authorize, ...options } as never)
+    exposeList(definition as never, index.name as never, { prefix, bounds, schemas, authorize, ...options } as never)
   const removals: Removal[] = [[`the rule of the list ${name}`, define({ authorize: undefined })]]
   if (schemas.length > 0) removals.push([`the schema of the list ${name}`, define({ schemas: undefined })])
   return removals

@@ -5,13 +5,13 @@ import { Auction, payment, tenantOf } from './auction.js'
 export { Auction, payment }
 
 const Word = z.string().max(200).toLowerCase()
-const WEEK_MS = 7 * 24 * 3_600_000
 const authorize = ({ caller }: HttpAccess) => caller !== null
 const lists = [
   exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 20, authorize }),
   exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller], authorize }),
 ]
 
+const WEEK_MS = 7 * 24 * 3_600_000
 const boundedLists = [
   exposeList(Auction, 'search', {
     schemas: [Word],
