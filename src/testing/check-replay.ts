@@ -39,8 +39,11 @@ export async function checkReplay<Input, Result, Signals>(
   const code = { handler: definition.handler, schemas: definition.runSchemas, logger: silentLogger }
   const fault = await replayJournal(code, recorded, async () => {})
   if (fault === null) return
-  const advice = "guard the change with ctx.patched, or raise the function's version"
-  throw faultError('DivergenceError', `${recorded.workflow}/${recorded.id}: ${differenceIn(fault)}; ${advice}`)
+  const difference = differenceIn(fault)
+  // Any other message has its own advice.
+  const isAboutSteps = difference !== (fault.error as Error).message
+  const advice = isAboutSteps ? "; guard the change with ctx.patched, or raise the function's version" : ''
+  throw faultError('DivergenceError', `${recorded.workflow}/${recorded.id}: ${difference}${advice}`)
 }
 
 function expectSameFunction(definition: unknown, { workflow, version }: Journal): void {

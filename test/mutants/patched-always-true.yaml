@@ -4,8 +4,9 @@ killedBy:
   test: test/app/runtime/workflows/changed-code
   title: adds a step under patched
 edits:
-  - file: src/app/runtime/worker/functions/execution.ts
+  - file: src/app/runtime/worker/functions/patches.ts
     text: |-
-      this.#patches.set(name, this.#mark(name, true))
+      if (old === undefined) this.#addOld(name, placeOf())
     replacement: |-
-      this.#patches.set(name, this.#mark(name, true) || name !== '')
+      if (old === undefined && name !== '') return true
+      this.#addOld(name, placeOf())

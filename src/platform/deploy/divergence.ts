@@ -7,7 +7,7 @@ import type { DeployContext, DeployOptions } from './types.js'
 
 const RUNS_SHOWN = 3
 const PREVENTION =
-  "Guard the change with ctx.patched, or raise the function's version, which keeps open runs on their release"
+  "Unless a line above says otherwise, guard the change with ctx.patched, or raise the function's version, which keeps open runs on their release"
 const REPAIR =
   'runs that diverge become stuck: a rollback or a fix of the code heals them, or `holdfast workflow restart --all --diverged` takes them back to the first recorded step that differs'
 

@@ -86,7 +86,8 @@ interface Condition {
 export class PlainCall {
   readonly runId: string
   readonly expected: Expected = { work: [], wakeups: [], answers: new Map(), problems: [], unfinished: [], events: [] }
-  readonly patches = new Map<string, boolean>()
+  readonly #patches = new Set<string>()
+  #patchCalls: string[] = []
   readonly conditions = new Set<Condition>()
   runningHandlers = 0
   runningCleanups = 0
@@ -94,6 +95,9 @@ export class PlainCall {
   readonly #stop: RunFacts['stop']
   readonly #open = new Map<string, OpenStep>()
   readonly #names = new Set<string>()
+  /** The steps that listen for handlers. They are no part of the history, so their names come from the journal. */
+  readonly #listeners = new Set<string>()
+  #hasStarted = false
   #stopReason: 'cancel' | 'timeout' | 'failure' | undefined
   /** A worker learns of a stop some time after it. */
   #knowsOfStop = false
@@ -107,7 +111,11 @@ export class PlainCall {
 
   async takeTurn(turn: IndexedTurn, start: () => Promise<Receipt>): Promise<void> {
     const hadEnded = this.expected.ending !== undefined
+    for (const { name, type } of turn.steps) if (type === 'handler') this.#listeners.add(name)
+    if (turn.outcome === undefined && this.#hasStarted) return
+    this.#hasStarted = true
     this.turn = turn
+    this.#patchCalls = []
     this.#asked = []
     this.#ended = []
     if (this.#stop !== undefined && turn.ordinal >= this.#stop.turns) this.#stopReason ??= this.#stop.reason
@@ -125,15 +133,20 @@ export class PlainCall {
   }
 
   ask<T>(scope: Scope, kind: OpenStep['kind'], target: string): { name: string; promise: Promise<T> } {
-    let name = target
-    for (let use = 2; this.#names.has(name); use++) name = `${target}#${use}`
-    this.#names.add(name)
-    this.#asked.push(name)
+    const name = kind === 'handler' ? handlerNameOf(target) : this.#newName(target)
     const { hasLost } = scope
     if (hasLost) this.#ended.push(name)
     const step = { kind, target, scope, hasLost, since: this.turn.ordinal, isRefused: this.#isCancelled(scope) }
     const promise = new Promise<T>((resolve, reject) => this.#open.set(name, { ...step, resolve, reject }))
     return { name, promise }
+  }
+
+  /** The journal says from which call on a patch is true. */
+  patched(name: string): boolean {
+    this.#patchCalls.push(name)
+    const call = this.#patchCalls.filter((each) => each === name).length
+    if (this.turn.patches?.includes(call === 1 ? name : `${name}#${call}`)) this.#patches.add(name)
+    return this.#patches.has(name)
   }
 
   askForWork(scope: Scope, target: string, request: Request): Promise<Receipt> {
@@ -185,6 +198,14 @@ export class PlainCall {
     return [...new Set([...this.#cleanup(), ...(hasReturned ? [] : steps)])]
   }
 
+  #newName(target: string): string {
+    let name = target
+    for (let use = 2; this.#names.has(name) || this.#listeners.has(name); use++) name = `${target}#${use}`
+    this.#names.add(name)
+    this.#asked.push(name)
+    return name
+  }
+
   /** Lists what even a return must not cut off. */
   #cleanup(): string[] {
     const isCleanup = ({ scope }: { scope: Scope }) => scope.isShielded || scope.hasLost
@@ -226,11 +247,12 @@ export class PlainCall {
   }
 
   #compare({ steps, cancels = [], closes = [], ending: recorded }: IndexedTurn, ending: Ending | undefined): void {
-    const asked = steps.filter(({ compensates }) => compensates === undefined).map(({ name }) => name)
+    const isHistory = (name: string) => !this.#listeners.has(name) && !name.startsWith(handlerNameOf(''))
+    const asked = steps.flatMap(({ name, compensates }) => (compensates === undefined && isHistory(name) ? name : []))
     if (!isDeepStrictEqual(asked.sort(), this.#asked.sort()))
       this.report(`the journal has the steps [${asked}], but a plain call asks for [${this.#asked}]`)
-    const ended = [...cancels, ...closes]
-    if (!isDeepStrictEqual(ended.sort(), this.#ended.sort()))
+    const ended = [...cancels, ...closes].filter(isHistory)
+    if (!isDeepStrictEqual(ended.sort(), this.#ended.filter(isHistory).sort()))
       this.report(`the journal ends the steps [${ended}], but a plain call ends [${this.#ended}]`)
     const type = ending && ('result' in ending ? 'returned' : 'next' in ending ? 'continued' : 'failed')
     if (type !== recorded) this.report(`the journal has the ending ${recorded}, but a plain call has ${type}`)
@@ -246,7 +268,8 @@ export class PlainCall {
   }
 
   #deliver(outcome: StoredOutcome): void {
-    const { step: name, cancelled, error } = outcome
+    const { cancelled, error } = outcome
+    const name = this.#listeners.has(outcome.step) ? handlerNameOf(outcome.step.split('#')[0]!) : outcome.step
     const step = this.#open.get(name)
     if (step === undefined) return this.report(`${name} is delivered, but is not open`)
     const work = this.expected.work.find((each) => each.name === name)
@@ -286,6 +309,10 @@ export class PlainCall {
     if (kind !== 'work') events.push(kind === 'handler' ? 'messages handled' : 'signals awaited')
     else if (scope.hasLost) events.push('losers that succeeded')
   }
+}
+
+function handlerNameOf(message: string): string {
+  return `the handler of ${message}`
 }
 
 /** The simulator forbids real timers. Programs wait for at most 25 microtasks at each of a few levels. */

@@ -102,9 +102,7 @@ export class PlainSteps implements Steps, Scope {
   }
 
   patched(name: string): boolean {
-    const { patches, turn } = this.#call
-    if (!patches.has(name)) patches.set(name, turn.patches?.includes(name) === true)
-    return patches.get(name)!
+    return this.#call.patched(name)
   }
 
   continueAsNew(next: Input): Receipt {

@@ -18,8 +18,13 @@ import { expectSynchronous } from './values.js'
  */
 export function validate(what: string, schema: Schema | undefined, value: unknown): unknown {
   if (schema === undefined) return value
+  return parsedValue(what, validationResultOf(what, schema, value))
+}
+
+/** Like `validate`, but returns the issues instead of throwing. */
+export function validationResultOf(what: string, schema: Schema, value: unknown): StandardResult {
   const result = protectBuiltIns(() => schema['~standard'].validate(value))
-  return parsedValue(what, expectSynchronous(`the schema of ${what}`, result) as StandardResult)
+  return expectSynchronous(`the schema of ${what}`, result) as StandardResult
 }
 
 /** Validates each argument of a command or view. Arguments beyond the schemas are refused, because nothing has checked them. */

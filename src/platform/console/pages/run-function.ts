@@ -48,7 +48,8 @@ export function divergenceNote({ nodes }: RunGraph): Content {
   const retry =
     own.dueAt !== undefined &&
     html`<p>The run tries again at ${time(own.dueAt)}, and is stuck once its attempts are used up.</p>`
-  const repairs = DIVERGENCE_REPAIRS.map((text) => html`<li>${withCode(text)}</li>`)
+  // A message that does not compare steps has its own advice.
+  const repairs = (parts === null ? [] : DIVERGENCE_REPAIRS).map((text) => html`<li>${withCode(text)}</li>`)
   return note('bad', [difference ?? message, html`<ul>${repairs}</ul>`, retry])
 }
 

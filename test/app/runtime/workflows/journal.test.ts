@@ -74,7 +74,7 @@ describe('a journal', () => {
       await run.result()
       const [at, hash, bytes] = [expect.any(Number), expect.any(String), expect.any(Number)]
       expect(await run.journal()).toEqual({
-        ...{ workflow: 'brief', id: 'b', version: 1, round: 0, input: 5 },
+        ...{ workflow: 'brief', id: 'b', version: 1, round: 0, input: 5, inputOrigin: { at } },
         turns: [
           { at, steps: [{ name: 'wallet.add', type: 'command', hash }], patches: ['fix'] },
           { at, outcome: { step: 'wallet.add', value: 5, bytes }, steps: [], ending: 'returned' },

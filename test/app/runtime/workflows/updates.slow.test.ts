@@ -21,7 +21,6 @@ const tabWithLimit = (centsMax: number, options = {}) =>
 
 describe('a replay', () => {
   it.each([
-    ['apply an update that was rejected', tabWithLimit(500), /diverged.*rejection of the update add#2/],
     ['reject an update that was applied', tabWithLimit(10), /diverged.*rejection of the update add/],
     ['use a name that is no longer declared', tabWithLimit(100, { updates: { tip: {} } }), /no update .add/],
   ])('fails if new code would %s', (_, changed, expected) =>
@@ -30,7 +29,7 @@ describe('a replay', () => {
       await run.update('add', 50)
       expect(await errorOf(run.update('add', 200))).toMatch(/^TOO_MUCH/)
       const journal = await run.journal()
-      await checkReplay(tabWithLimit(150), journal)
+      await checkReplay(tabWithLimit(500), journal)
       expect(await errorOf(checkReplay(changed, journal))).toMatch(expected)
     }),
   )

@@ -117,6 +117,19 @@ interface WaitOptions {
   readonly question?: string
 }
 
+/**
+ * The options of `ctx.onUpdate`.
+ * @inline
+ */
+interface UpdateHandlerOptions<Data> {
+  /**
+   * Checks an update before its handler is called, and throws `RejectedError` to refuse it. A replay skips the
+   * validator, so a deploy can change it freely. It must be synchronous, and must only read variables.
+   * @defaultValue every update reaches the handler
+   */
+  readonly validator?: (data: Data) => void
+}
+
 /** What a wait with a timeout returns. A signal without data becomes `true`, so that it cannot look like the timeout. */
 type DataOrTimeout<T> = (T extends void ? true : T) | undefined
 
@@ -149,7 +162,10 @@ export interface WorkflowContext<
   readonly nowMs: number
   /** The host's logger, with the fields `workflow` and `runId`. It is silent during replay. */
   readonly log: LeveledLogger
-  /** Becomes true once the round has used half of its 10,000 steps or 64 MiB of results. See `continueAsNew`. */
+  /**
+   * Becomes true once the round has used half of its 10,000 steps or 64 MiB of results, or a newer `version` of the
+   * function is deployed. See `continueAsNew`.
+   */
   readonly shouldContinueAsNew: boolean
   /**
    * False while a handler of a signal or an update is running. `continueAsNew` requires it to be true. Remove the handlers
@@ -263,7 +279,8 @@ export interface WorkflowContext<
   /**
    * Calls `handler` for each signal with this name, including those that are already queued, once the function next
    * waits. Handlers start in the order of their signals, and run concurrently if they await. An error in one counts as
-   * the function's. A second call replaces the handler, and the returned function removes it.
+   * the function's. A second call replaces the handler, and the returned function removes it. A deploy can add a
+   * handler without `ctx.patched`.
    *
    * @example
    * ```ts
@@ -279,8 +296,11 @@ export interface WorkflowContext<
     ? <T>(name: string, handler: (data: T) => unknown) => () => void
     : <Name extends keyof Signals>(name: Name, handler: (data: Signals[Name]) => unknown) => () => void
   /**
-   * Like `onSignal`, for `run.update`. The sender gets what the handler returns, up to 64 KiB, or what it throws. Throw
-   * `RejectedError` to refuse an update. No error of the handler affects the run, or undoes its changes to variables.
+   * Like `onSignal`, for `run.update`. The sender gets what the handler returns, up to 64 KiB. To refuse an update, throw
+   * `RejectedError`, preferably in the `validator`. A refusal does not undo the handler's changes to variables.
+   *
+   * Any other error, except a step's failure or `NonRetryableError`, is a bug. Before the handler has waited for a step,
+   * the sender gets `FAILED`, and the update leaves no trace. Later, the function is retried until its code is fixed.
    *
    * @example
    * ```ts
@@ -292,12 +312,13 @@ export interface WorkflowContext<
    * ```
    */
   readonly onUpdate: string extends keyof Updates
-    ? <T>(name: string, handler: (data: T) => unknown) => () => void
+    ? <T>(name: string, handler: (data: T) => unknown, options?: UpdateHandlerOptions<T>) => () => void
     : <Name extends keyof Updates>(
         name: Name,
         handler: (
           data: UpdatePart<Updates[Name], 'input'>,
         ) => SentUpdatePart<Updates[Name], 'output'> | PromiseLike<SentUpdatePart<Updates[Name], 'output'>>,
+        options?: UpdateHandlerOptions<UpdatePart<Updates[Name], 'input'>>,
       ) => () => void
   /**
    * Resolves to true once `predicate` holds, or to false after `timeout`. The predicate is checked whenever the function
@@ -357,7 +378,8 @@ export interface WorkflowContext<
   nonCancellable<T>(body: () => T | PromiseLike<T>): Promise<T>
   /**
    * Guards a change to the function's steps. Returns false in runs that passed this point under older code, and true in
-   * all others. The answer for a name stays the same for the rest of the round.
+   * all others. In a loop, such a run gets true from its next iteration on. All places that use one name get the same
+   * answer within an iteration, so a step that has moved runs exactly once.
    *
    * @example
    * ```ts
@@ -371,6 +393,8 @@ export interface WorkflowContext<
    * Return this to start a new *round*: the function is called again with `input` and an empty journal, under its
    * newest version. The run keeps its id and unread signals, and forgets its compensations. Children that nothing
    * awaits go on, and still stop with the run.
+   *
+   * `input` is a parsed value. The schema checks it and adds its defaults, but does not transform it again.
    */
   continueAsNew(input: Input): never
 }

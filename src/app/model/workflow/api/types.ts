@@ -77,7 +77,7 @@ export interface Cancellation {
 export interface GraphOptions<Input = unknown, Signals = AnySignals> {
   /** Validates the input of each run. The function gets the parsed value, and always runs on a host. */
   readonly input?: Schema<Input>
-  /** Describes the result in the OpenAPI document. Results are not validated. */
+  /** Describes the result in the OpenAPI document. A parent function checks it, and gets its defaults. */
   readonly output?: Schema
   /** Declares all signals, each with the schema of its data. This types `w.waitForSignal` and `run.signal`. */
   readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
@@ -574,6 +574,7 @@ export interface HistoryEvent {
    * - `resumed`: a workflow function has started, or has received the outcome of a step.
    * - `uncaught`: the function has not caught a step's failure.
    * - `continued`: the function has continued as new.
+   * - `versionChanged`: a round that could not start has moved to the version that is deployed now.
    */
   readonly type:
     | 'started'
@@ -620,6 +621,7 @@ export interface HistoryEvent {
     | 'cleanupTimedOut'
     | 'rolledBack'
     | 'continued'
+    | 'versionChanged'
   /** The name of the step that the event concerns. */
   readonly node?: string
   /** The id of the child run that the event concerns. */
@@ -645,6 +647,21 @@ export interface HistoryEvent {
 }
 
 /**
+ * Says how a stored input or signal came about, so that the schema of a later release can parse it again.
+ * @inline
+ */
+export interface ValueOrigin {
+  /** When the run accepted the value. A schema that reads the clock gets this time. */
+  readonly at: number
+  /** What the caller has sent, unless that equals the stored value. */
+  readonly sent?: readonly [unknown]
+  /** Set if the value may have been transformed, and nobody has sent it, as with the input of `ctx.continueAsNew`. */
+  readonly isParsed?: true
+  /** With `isParsed`, the run's first input, which shows what the schema transforms. */
+  readonly example?: readonly [unknown]
+}
+
+/**
  * The outcome of a step, as a workflow function has received it.
  * @inline
  */
@@ -661,6 +678,8 @@ export interface JournalOutcome {
   readonly cancelled?: Cancellation
   /** The id of the update whose data this is. */
   readonly update?: string
+  /** Set for a signal or an update, unless Holdfast 0.4 has stored it. */
+  readonly origin?: ValueOrigin
 }
 
 /**
@@ -687,17 +706,17 @@ export interface JournalStep {
 export interface JournalTurn {
   /** The value of `ctx.nowMs`. */
   readonly at: number
-  /** Missing in the first turn, which calls the function. */
+  /** Missing in the first turn, which calls the function, and in one that only tells the run of changed handlers. */
   readonly outcome?: JournalOutcome
-  /** The steps that the function asked for. */
+  /** The steps that the function asked for. A replay does not compare those of the type `handler`. */
   readonly steps: readonly JournalStep[]
-  /** The names for which `ctx.patched` first returned true in this turn. */
+  /** The names for which `ctx.patched` first returned true in this turn. `name#2` means from its second call on. */
   readonly patches?: readonly string[]
   /** The steps that have lost a race, and whose outcomes follow in later turns. */
   readonly cancels?: readonly string[]
   /** The waits that have ended without an outcome: conditions that hold, and waits and handlers that were cancelled. */
   readonly closes?: readonly string[]
-  /** The updates whose handlers have thrown, by the names of the steps that received them. */
+  /** The updates that were refused, by the names of the steps that received them. */
   readonly rejects?: readonly string[]
   /** Set if the function has ended in this turn. */
   readonly ending?: 'returned' | 'failed' | 'continued'
@@ -715,6 +734,8 @@ export interface Journal {
   readonly round: number
   /** The input of this round. */
   readonly input: unknown
+  /** Missing in a journal that Holdfast 0.4 has printed. */
+  readonly inputOrigin?: ValueOrigin
   /** The committed turns, oldest first. */
   readonly turns: readonly JournalTurn[]
 }

@@ -7,9 +7,10 @@
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
+import { isEqualValue } from '../../entity/equality.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import type { StartSignal } from '../api/types.js'
+import type { StartSignal, ValueOrigin } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { addressKey, addressOfWait } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
@@ -18,6 +19,7 @@ import { indexOf } from '../state/node-index.js'
 import type { RunState } from '../state/run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
 /** The limits of the inbox. */
@@ -58,6 +60,8 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
     name,
     value,
     bytes,
+    origin: originOf(ctx, signal),
+    ...(isUnexpected(run, { name, question }) && { isUnexpected: true }),
     ...(isEmpty && { isEmpty }),
     ...(question && { question }),
     ...(key && { key }),
@@ -90,8 +94,33 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
       `${ctx.id} has ${OPEN_UPDATES_MAX} unanswered updates; wait until it has answered some`,
     )
   const bytes = sizeInInbox(ctx, run, { ...update, isUpdate: true })
-  ctx.emit('signalQueued', { at: ctx.nowMs, name, value, bytes, isUpdate: true, update: id, key })
+  ctx.emit('signalQueued', {
+    at: ctx.nowMs,
+    name,
+    value,
+    bytes,
+    origin: originOf(ctx, update),
+    ...(isUnexpected(run, { name, isUpdate: true }) && { isUnexpected: true }),
+    isUpdate: true,
+    update: id,
+    key,
+  })
   return id
+}
+
+function originOf({ nowMs }: RunContext, { data, value }: Signal): ValueOrigin {
+  return isEqualValue(data, value) ? { at: nowMs } : { at: nowMs, sent: [data] }
+}
+
+/**
+ * Whether the function must be asked if it has a handler for a signal. A deploy may have added one since the last job.
+ * A job that is running has told the run of all its handlers.
+ */
+function isUnexpected(run: FunctionRun, address: Address): boolean {
+  if (run.function.job !== undefined || needsFirstTurn(run.function)) return false
+  const key = addressKey(address)
+  const isMatched = indexOf(run).find('matched', ({ spec }) => addressOfWait(spec) === key) !== undefined
+  return !isMatched && openWaitFor(run, address) === undefined
 }
 
 /** Whether the signal's idempotency key is known. Rejects the signal if the key was used with other data. */
@@ -138,7 +167,7 @@ function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address
   const { signals, unseen = [] } = run.function
   const { name, value, question = '', start } = signal
   const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
-  const bytes = sizeOf(`the signal ${name}`, [name + question, value])
+  const bytes = sizeOf(`the signal ${name}`, [name + question, value, ...(originOf(ctx, signal).sent ?? [])])
   const held = [...signals, ...unseen.map((each) => each.signal), { bytes, start }]
   const unreadBytes = held.reduce((sum, each) => sum + each.bytes + (each.start?.bytes ?? 0), 0)
   if (signals.length < max.signals && unreadBytes <= max.bytes) return bytes

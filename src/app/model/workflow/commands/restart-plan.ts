@@ -31,6 +31,8 @@ export interface RestartPlan {
   /** The step that the operator has named, if any, and the step after which the function asked for it. */
   readonly step?: string
   readonly askedAfter?: string
+  /** The first turn is not withdrawn. */
+  readonly keepsFirstTurn: boolean
   /** The index of the first withdrawn turn, and the number of the first withdrawn step. */
   readonly firstEntry: number
   readonly firstNumber: number
@@ -56,8 +58,7 @@ export interface RestartPlan {
 /** @throws RejectedError `UNKNOWN_NAME` if the function has not asked for the step in its current round. */
 export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], step: string | undefined): RestartPlan {
   const turns = validTurns(entries)
-  const position =
-    step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
+  const position = step === undefined ? 0 : turns.findIndex(([, turn], at) => asksFor(turn, step, at))
   if (position < 0) throw unknownStep(turns, step!)
   expectNoKeptReturn(turns.slice(0, position), step)
   const withdrawnTurns = turns.slice(position)
@@ -65,7 +66,12 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   const withdrawnSteps = new Map(
     withdrawnTurns.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)),
   )
-  for (const [, turn] of withdrawnTurns.slice(1)) expectNoKeptStepEnded(turn, withdrawnSteps)
+  // The function opens the steps that listen for its handlers again by itself.
+  const listeners = new Set(turns.flatMap(([, { steps }]) => steps.filter(isListener).map(({ name }) => name)))
+  const mustBeReopened = (name: string) => !withdrawnSteps.has(name) && !listeners.has(name)
+  for (const [, turn] of withdrawnTurns.slice(1)) expectNoKeptStepEnded(turn, mustBeReopened)
+  const refused = new Set(withdrawnTurns.flatMap(([, { rejects = [] }]) => rejects))
+  expectNoRefusedUpdateKept(turns.slice(0, position), refused)
   // The turn that asked for the named step may have asked for others, which are withdrawn with it.
   const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
   besideStep.delete(step!)
@@ -79,6 +85,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     if (outcome === undefined) continue
     const { step: name, node: number, error, cancelled } = outcome
     const withdrawnStep = withdrawnSteps.get(name)
+    if (withdrawnStep === undefined && refused.has(name)) continue
     if (withdrawnStep === undefined) {
       // A turn that is kept has asked for this step, so it does not run again, and its outcome is redelivered. `shown`
       // is the journal's description of the step, and every turn with an outcome has one. It lacks `status` only in its
@@ -93,7 +100,9 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   }
 
   const { round, nextNumber } = run.function
-  const forgotten = withdrawnTurns.flatMap(([, turn]) => forgottenSignalOf(turn, entries, withdrawnSteps) ?? [])
+  const forgotten = withdrawnTurns
+    .flatMap(([, turn]) => forgottenSignalOf(turn, entries, withdrawnSteps) ?? [])
+    .filter((each) => !refused.has(each.step))
   const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
   // The children that earlier rounds have left behind are no part of this round.
   const lastOfEarlierRounds = nodesOf(run).findLast(({ leftBehind }) => leftBehind)?.number ?? FUNCTION_NODE
@@ -101,12 +110,11 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
     ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
+    keepsFirstTurn: position > 0,
     firstEntry,
     firstNumber: step === undefined ? lastOfEarlierRounds + 1 : Math.min(nextNumber, ...withdrawnNumbers),
     redeliveries,
-    reopened: (firstTurn?.closes ?? [])
-      .filter((name) => !withdrawnSteps.has(name))
-      .map((name) => closedWaitOf(run, name)),
+    reopened: (firstTurn?.closes ?? []).filter(mustBeReopened).map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
     discarded: listDiscarded(forgotten.map(({ signal }) => signal)),
@@ -162,10 +170,29 @@ function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | 
  */
 function expectNoKeptStepEnded(
   { cancels = [], closes = [] }: StoredTurn,
-  withdrawn: ReadonlyMap<string, unknown>,
+  mustBeReopened: (name: string) => boolean,
 ): void {
-  const kept = [...cancels, ...closes].find((name) => !withdrawn.has(name))
+  const kept = [...cancels, ...closes].find(mustBeReopened)
   if (kept !== undefined) throw endedSince(kept)
+}
+
+/** Rejects the restart if it goes back into the handler of an update that was refused later, which could now succeed. */
+function expectNoRefusedUpdateKept(kept: ReturnType<typeof validTurns>, refused: ReadonlySet<string>): void {
+  const [, turn] = kept.find(([, { outcome }]) => outcome !== undefined && refused.has(outcome.step)) ?? []
+  if (turn === undefined) return
+  const steps = stepsOf(turn)
+  const from = (steps.find((step) => !isListener(step)) ?? steps[0])?.name ?? turn.outcome!.step
+  const problem = `the restart would resume the update ${turn.outcome!.step}, whose sender was refused`
+  throw rejection('INVALID_STATE', `${problem}; restart from ${from}`)
+}
+
+/** A later turn without an outcome has run no code, so there is nothing to restart in it. */
+function asksFor(turn: StoredTurn, step: string, position: number): boolean {
+  return (position === 0 || turn.outcome !== undefined) && stepsOf(turn).some(({ name }) => name === step)
+}
+
+function isListener({ type }: JournalStep): boolean {
+  return type === 'handler'
 }
 
 /** Returns the number of a closed wait. The state keeps only the last few. */

@@ -60,6 +60,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
     redeliveries,
     reopened,
     ...(discarded.total > 0 && { discarded }),
+    ...(plan.keepsFirstTurn && { keepsFirstTurn: true }),
   })
   appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
 }

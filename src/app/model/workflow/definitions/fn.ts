@@ -1,10 +1,12 @@
 /** Defines `fn`, a function that callers invoke remotely. It is a graph with a single task. */
 
 import { expectArgument } from '../../../../common/base/arguments.js'
+import type { Handler } from '../../entity/definition.js'
 import type { AcceptedInput, Sent, WithParsedTypes } from '../api/sent-types.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'
 import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
 import type { GraphOptions, Workflow } from '../api/types.js'
+import { checkParsed } from '../rows/stored-values.js'
 import { graph } from './definition.js'
 
 /**
@@ -52,10 +54,16 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
-  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
+  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, withCheckedInput(handler, options))
   const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
   const runs = graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input))
   // One object is both the workflow and the task, so it can be passed wherever either is expected.
   const definition = { ...runs, ...step, takesInput: handler.length > 1 }
   return definition
+}
+
+/** The input may have been parsed by the schema of an earlier release, if a deploy came before the task's attempt. */
+function withCheckedInput(handler: Handler, { input: schema }: FnOptions): Handler {
+  if (schema === undefined || typeof handler !== 'function') return handler
+  return (context, input) => handler(context, checkParsed('the input', schema, input))
 }

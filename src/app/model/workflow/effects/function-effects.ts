@@ -8,6 +8,7 @@
  */
 
 import { HandlerContext } from '../../entity/context.js'
+import type { EntityDefinition } from '../../entity/definition.js'
 import { encode } from '../../entity/values.js'
 import { isTask } from '../api/task.js'
 import { remainingSteps } from '../reducers/advance-function.js'
@@ -38,7 +39,10 @@ export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinis
   syncIntents(ctx, run)
   spillValues(ctx, run)
   spillFailures(ctx, run)
-  if (isRoundOver(run)) startNextRound(ctx, run)
+  const { definition } = HandlerContext.senderOf(ctx)
+  if (isRoundOver(run)) ctx.emit('continued', { at: ctx.nowMs, ...codeForNextRound(definition, run) })
+  if (mustChangeVersion(definition, run))
+    ctx.emit('versionChanged', { at: ctx.nowMs, ...codeForNextRound(definition, run) })
   for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
   if (wasFinished || !isFinished(run.status)) return
   const { length } = divideUnreadSignals(run).left
@@ -85,13 +89,19 @@ function isRoundOver(run: FunctionRun): boolean {
  * A new round uses the newest version of the function that this host has. If a deploy has turned the workflow into a
  * graph, the round keeps the old version.
  */
-function startNextRound(ctx: RunContext, run: RunState): void {
+export function codeForNextRound(hosted: EntityDefinition, run: RunState): { version: number; target: string } {
   // A workflow function is defined as a durable task. Any other definition is a graph.
-  const { definition } = HandlerContext.senderOf(ctx)
-  const code =
-    // The first branch takes the host's version, and the second keeps the run's.
-    isTask(definition) && definition.isDurable
-      ? { version: definition.workflowVersion!, target: definition.id }
-      : { version: run.version, target: functionNodeOf(run).spec.target }
-  ctx.emit('continued', { at: ctx.nowMs, ...code })
+  if (isTask(hosted) && hosted.isDurable) return { version: hosted.workflowVersion!, target: hosted.id }
+  return { version: run.version, target: functionNodeOf(run).spec.target }
+}
+
+/**
+ * Whether a round has failed to take its first turn, and this host has another version for it. The run may have continued
+ * into a version that rejects its input or has a bug, and would otherwise need that version even after a rollback.
+ */
+export function mustChangeVersion(hosted: EntityDefinition, run: FunctionRun): boolean {
+  const { round, entries, phase, job } = run.function
+  if (round === 0 || entries > 0 || job !== undefined || phase.name !== 'active' || isFinished(run.status)) return false
+  const { failures, hasNoWorker } = functionNodeOf(run)
+  return (failures > 0 || hasNoWorker) && codeForNextRound(hosted, run).version !== run.version
 }

@@ -10,6 +10,7 @@
  * is, whenever the function continues as new.
  */
 
+import type { ValueOrigin } from '../api/types.js'
 import type { TurnActions } from '../reducers/turn-actions.js'
 import type { StoredOutcome } from '../rows/journal.js'
 import type { StepKeys } from '../state/causes.js'
@@ -23,6 +24,10 @@ export interface FunctionStart {
    */
   readonly claimId: string
   readonly input: unknown
+  readonly inputOrigin: ValueOrigin
+  /** The next round would use a higher version of the function. */
+  readonly hasNewerVersion: boolean
+  readonly listeners: readonly Listener[]
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly round: number
@@ -34,6 +39,12 @@ export interface FunctionStart {
   readonly ready: readonly ReadyOutcome[]
   /** The run was cancelled or has failed, and the function is only running its `catch` and `finally` blocks. */
   readonly isUnwinding: boolean
+}
+
+/** An open step that waits for the next message of a handler. `key` comes from `listenerKeyOf`. */
+export interface Listener {
+  readonly name: string
+  readonly key: string
 }
 
 /** An outcome on its way to the function. */
@@ -62,6 +73,7 @@ export interface FunctionWork {
   readonly ready: readonly ReadyOutcome[]
   readonly isUnwinding: boolean
   readonly attempts: readonly InlineAttempt[]
+  readonly listeners: readonly Listener[]
   /** The run is stopping its steps, and records no further turns. */
   readonly isStopping: boolean
 }

@@ -8,11 +8,16 @@
  * *unwinding* while it runs its `catch` and `finally` blocks after a cancellation or failure.
  */
 
+import type { EntityDefinition } from '../../entity/definition.js'
+import { isEqualValue } from '../../entity/equality.js'
 import { encode } from '../../entity/values.js'
+import type { ValueOrigin } from '../api/types.js'
+import { codeForNextRound } from '../effects/function-effects.js'
 import { unreportedStarts } from '../effects/permits.js'
 import { cachedRowOf } from '../effects/results.js'
-import { deliverableSteps, signalFor } from '../reducers/inbox.js'
+import { deliverableSteps, listenerKeyOf, signalFor } from '../reducers/inbox.js'
 import type { StoredOutcome } from '../rows/journal.js'
+import { isLargeValue } from '../rows/large-values.js'
 import { roundCauseOf, stepKeysOf } from '../state/causes.js'
 import type { NodeState, WorkerNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -20,14 +25,21 @@ import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type
 import { isActionNode, isSettled } from '../state/status.js'
 import { outcomeOf } from '../steps/compensation.js'
 import { stepErrorOf } from '../steps/errors.js'
-import type { FunctionReply, FunctionReport, FunctionStart, InlineAttempt, ReadyOutcome } from './function-protocol.js'
+import type {
+  FunctionReply,
+  FunctionReport,
+  FunctionStart,
+  InlineAttempt,
+  Listener,
+  ReadyOutcome,
+} from './function-protocol.js'
 import { isCurrentJob } from './jobs.js'
 
 /** A job gets this many outcomes at a time, and takes no more turns for one report. */
 export const TURNS_PER_REPORT_MAX = 200
 
 /** Returns the arguments of a new job. `claimId` identifies this host's period of ownership of the run's shard. */
-export function functionStartOf(run: FunctionRun, claimId: string): FunctionStart {
+export function functionStartOf(run: FunctionRun, claimId: string, hosted: EntityDefinition): FunctionStart {
   const { round, entries, unwinding } = run.function
   const ready = readyOutcomes(run)
   // The job has to read a spilled value from its row, and that row may not be committed yet. So the list stops before
@@ -36,6 +48,10 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
   return {
     claimId,
     input: roundInputOf(run),
+    inputOrigin: inputOriginOf(run),
+    // A round does some work before it is told to continue as new, or else hosts of two versions could make it spin.
+    hasNewerVersion: entries > 0 && codeForNextRound(hosted, run).version > run.version,
+    listeners: listenersOf(run),
     failsOnUncaught: run.onFailure === 'fail',
     round,
     cause: roundCauseOf(run),
@@ -54,6 +70,21 @@ export function roundInputOf(run: RunState): unknown {
   return values.length === 0 ? run.input : values[0]
 }
 
+export function inputOriginOf(run: FunctionRun): ValueOrigin {
+  const { round, isInputUntransformed } = run.function
+  const at = functionNodeOf(run).asked?.at ?? run.startedAt
+  if (round === 0) return isEqualValue(run.input, roundInputOf(run)) ? { at } : { at, sent: [run.input] }
+  if (isInputUntransformed) return { at }
+  // The large values of the first round have been deleted.
+  return isLargeValue(run.input) ? { at, isParsed: true } : { at, isParsed: true, example: [run.input] }
+}
+
+function listenersOf(run: FunctionRun): Listener[] {
+  return indexOf(run)
+    .members('listeners')
+    .map(({ name, spec }) => ({ name, key: listenerKeyOf(spec) }))
+}
+
 /** Returns the reply to a job's report. `refusal` says which limit one of its turns would have exceeded. */
 export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: string): FunctionReply {
   const { entries, unwinding } = run.function
@@ -66,6 +97,7 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
     attempts: indexOf(run)
       .members('runningInline')
       .map((node) => attemptOf(run, node)),
+    listeners: listenersOf(run),
     isUnwinding: unwinding !== undefined,
     isStopping: run.stop !== undefined,
   }
@@ -88,8 +120,15 @@ export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutco
   const { value, bytes } = signal ?? ended
   // A wait with a timeout returns undefined when it times out, and so returns `true` for a signal without data. Such a
   // signal may have the value null, which the function could mistake for the timeout. So leave the value out.
-  if (signal?.isEmpty && ended.spec.ms !== undefined) return { step, node, bytes }
-  return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
+  const hasValue = value !== undefined && !(signal?.isEmpty && ended.spec.ms !== undefined)
+  return {
+    step,
+    node,
+    bytes,
+    ...(hasValue && { value }),
+    ...(signal?.update && { update: signal.update }),
+    ...(signal?.origin && { origin: signal.origin }),
+  }
 }
 
 function mayHaveBeenApplied(node: NodeState): boolean {

@@ -21,18 +21,26 @@ import { isPublished } from './turns.js'
 
 /** A worker's reply to a request for a replay. */
 export type ReplayResult =
-  | { readonly type: 'replayed'; readonly oldPatches: readonly string[]; readonly published: readonly PublishedValue[] }
+  | {
+      readonly type: 'replayed'
+      readonly oldPatches: readonly string[]
+      readonly published: readonly PublishedValue[]
+      /** The code has a handler for which the run does not listen. */
+      readonly hasNewHandler: boolean
+    }
   | { readonly type: 'diverged'; readonly error: string; readonly failure?: TaskFailure }
 
 type Change = (ctx: RunContext) => void
 
 /**
  * Whether a run is worth replaying. One whose outcome is decided is left out: marking its function as stuck would make
- * it give up its cleanup.
+ * it give up its cleanup. One that has taken no turn has nothing to replay, but may need another attempt.
  */
 export function isReplayable(run: RunState | undefined): run is FunctionRun {
   if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return false
-  return run.function.phase.name === 'active' && !needsFirstTurn(run.function)
+  return (
+    run.function.phase.name === 'active' && (!needsFirstTurn(run.function) || functionNodeOf(run).status === 'stuck')
+  )
 }
 
 /** Whether `recordReplay` would change a run that is still in the state that was replayed. */
@@ -73,7 +81,14 @@ function changesFor(run: FunctionRun, result: ReplayResult, { isCurrent }: { isC
   const { oldPatches } = result
   // Later turns do not change which patches the earlier ones have missed, so this holds even if the run has moved on.
   const patchChanges = isEqualValue(oldPatches, run.function.oldPatches ?? []) ? [] : [replayed({ oldPatches })]
-  return isCurrent ? [...patchChanges, ...republishing(run, result.published), ...healing(run)] : patchChanges
+  if (!isCurrent) return patchChanges
+  return [...patchChanges, ...republishing(run, result.published), ...healing(run), ...waking(run, result)]
+}
+
+/** A signal that has been waiting for a handler gets it now, and not only when the run next wakes. */
+function waking(run: FunctionRun, { hasNewHandler }: { hasNewHandler: boolean }): Change[] {
+  if (!hasNewHandler || run.function.signals.length === 0) return []
+  return [(ctx) => ctx.emit('handlerAdded', { at: ctx.nowMs })]
 }
 
 function marking(run: FunctionRun, { error, failure }: Extract<ReplayResult, { type: 'diverged' }>): Change[] {

@@ -100,7 +100,9 @@ export function journalTurnOf(
  * once, in an *early* turn, and reports both together. That turn is valid only if the run has accepted the result, in
  * which case the step is in `completed`.
  */
-function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, completed: ReadonlySet<number>): boolean {
+function hasRecordedOutcome(run: FunctionRun, turn: TurnReport, completed: ReadonlySet<number>): boolean {
+  const { node, isEarly, isListenerUpdate } = turn
+  if (isListenerUpdate) return run.function.phase.name !== 'closed'
   if (node === undefined) return needsFirstTurn(run.function)
   return run.nodes[node]?.delivery === 'ready' && (!isEarly || completed.has(node))
 }
@@ -111,7 +113,7 @@ function endsRun({ ending }: TurnReport): boolean {
 }
 
 function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAnswer[], at: number): TurnEvent {
-  const { node, cancels, lost, unseen, closes, warnings, ending, isCleaningUp } = turn
+  const { node, cancels, lost, unseen, closes, warnings, ending, isCleaningUp, isListenerUpdate } = turn
   const steps = turn.steps.map(({ name, spec, bytes, cause, isRefused }) => ({
     name,
     spec,
@@ -133,6 +135,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(warnings && { warnings }),
     ...(ending && { ending }),
     ...(isCleaningUp && { isCleaningUp }),
+    ...(isListenerUpdate && { isListenerUpdate }),
   }
 }
 

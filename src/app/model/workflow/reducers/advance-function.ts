@@ -65,7 +65,8 @@ export function advanceFunction(run: FunctionRun, at: number): void {
   if (state.phase.name === 'closed' && state.unwinding !== undefined) return stop(run, state.unwinding, at)
   const notAwaited = state.ending?.type === 'returned' ? indexOf(run).total('independentChildren') : 0
   if (state.phase.name === 'closed' && remainingSteps(run) <= notAwaited) return endRound(run, at)
-  if (functionNode.status === 'pending' && hasWork(run)) startAction(run, functionNode, at)
+  const mustCheckHandlers = state.mustCheckHandlers === true && state.phase.name === 'active'
+  if (functionNode.status === 'pending' && (hasWork(run) || mustCheckHandlers)) startAction(run, functionNode, at)
   setRunStatus(run, openStatusOf(run), at)
 }
 

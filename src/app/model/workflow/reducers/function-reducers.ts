@@ -62,6 +62,7 @@ export const functionReducers = {
     for (const node of indexOf(run).members('runningInline')) touch(node)
     // The report of the failure follows in the same commit, and sets the status of the function's node.
     if (hasFailed) return
+    delete run.function.mustCheckHandlers
     setStatus(functionNodeOf(run), 'pending', at)
     advance(run, at)
   }),
@@ -96,14 +97,20 @@ export const functionReducers = {
 
   /** An operator has taken the function back to an earlier turn. */
   restarted: reducer(restarted),
-  /** A signal or an update has entered the inbox. `key` is remembered in order to recognize a repetition. */
-  signalQueued: reducer((run, { key, ...signal }: QueuedSignal & { key?: SignalKey }) => {
-    const state = run.function
-    state.signals.push(signal)
-    if (key !== undefined && signal.isUpdate) state.openUpdates.push(key)
-    else if (key !== undefined) state.signalKeys = [...(state.signalKeys ?? []), key].slice(-REMEMBERED_KEYS_MAX)
-    advance(run, signal.at)
-  }),
+  /**
+   * A signal or an update has entered the inbox. `key` is remembered in order to recognize a repetition. It `isUnexpected`
+   * if nothing waits for it, as far as the run knows.
+   */
+  signalQueued: reducer(
+    (run, { key, isUnexpected, ...signal }: QueuedSignal & { key?: SignalKey; isUnexpected?: true }) => {
+      const state = run.function
+      state.signals.push(signal)
+      if (isUnexpected) state.mustCheckHandlers = true
+      if (key !== undefined && signal.isUpdate) state.openUpdates.push(key)
+      else if (key !== undefined) state.signalKeys = [...(state.signalKeys ?? []), key].slice(-REMEMBERED_KEYS_MAX)
+      advance(run, signal.at)
+    },
+  ),
   /** A turn that would have ended the function was not accepted, because the function must receive signals first. */
   signalsOffered: reducer((run, { at, node }: { at: number; node: number }) => {
     offerSignals(run, nodeAt(run, node), at)
@@ -124,6 +131,13 @@ export const functionReducers = {
     advance(run, at)
   }),
   continued: reducer(continued),
+  /** A replay has found a new handler, which may take one of the signals in the inbox. */
+  handlerAdded: reducer((run, { at }: { at: number }) => {
+    run.function.mustCheckHandlers = true
+    advance(run, at)
+  }),
+  /** A round that has not taken its first turn starts over under another version. */
+  versionChanged: reducer(versionChanged),
 }
 
 /** Returns the fields that a new run needs if its workflow is a function. */
@@ -167,6 +181,8 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   }
   run.nodes = nodes
   run.version = version
+  if (state.ending?.type === 'continued' && state.ending.isUntransformed) state.isInputUntransformed = true
+  else delete state.isInputUntransformed
   state.round++
   state.entries = 0
   state.refusals = 0
@@ -194,6 +210,16 @@ function leaveBehind(run: FunctionRun, node: ChildrenNode): ChildrenNode {
     ...(asked && { asked: { ...asked, after: null } }),
     leftBehind: { round, roundCause: roundCauseOf(run), name },
   }
+}
+
+function versionChanged(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
+  const { spec, jobNumber, asked } = functionNodeOf(run)
+  const functionNode = Object.assign(newFunctionNode({ ...spec, target }, at), { jobNumber, asked })
+  const leftBehind = functionSteps(run).map((node) => [node.number, { ...node }])
+  run.nodes = { [FUNCTION_NODE]: functionNode, ...Object.fromEntries(leftBehind) }
+  run.version = version
+  delete run.function.hasDiverged
+  advance(run, at)
 }
 
 function newFunctionNode(spec: NodeSpec, at: number): JobNode {

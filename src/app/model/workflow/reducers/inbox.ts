@@ -10,6 +10,7 @@
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
+import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { NODES_MAX, type NodeSpec } from '../graphs/graph.js'
 import type { NodeState, WaitNode } from '../state/node.js'
 import { takesSignals } from '../state/node-groups.js'
@@ -52,6 +53,24 @@ export function advanceInbox(run: FunctionRun, at: number): void {
   setStatus(next.node, 'triggered', at)
   collectOutcome(run, next.node, at)
   moveBeforeNewerSignals(run, next.node)
+}
+
+/**
+ * Takes back the outcomes of the waits that the function has not received yet, so that `advanceInbox` orders them again.
+ * A handler that a deploy has added may take a signal that came before them, such as a pause before the end of a month.
+ */
+export function reorderWaits(run: FunctionRun, at: number): void {
+  const state = run.function
+  for (const node of state.ready.map((number) => nodeAt(run, number))) {
+    if (node.kind !== 'wait' || node.outcomeEntry !== undefined || node.cancelReason !== undefined) continue
+    state.ready.splice(state.ready.indexOf(node.number), 1)
+    delete node.delivery
+    setStatus(node, 'pending', at)
+    if (node.spec.ms === undefined) continue
+    const dueAt = dueTimeOf(node.spec, node.startedAt ?? at)
+    if (dueAt <= at) node.expiredAt = dueAt
+    else node.dueAt = dueAt
+  }
 }
 
 function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
@@ -182,6 +201,11 @@ export function signalFor(run: FunctionRun, node: NodeState): QueuedSignal | und
 
 export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'inputs'>): string {
   return addressKey({ name: target, question, isUpdate })
+}
+
+/** Returns a string that is equal for a handler and the steps that can wait for its messages. */
+export function listenerKeyOf(spec: Omit<NodeSpec, 'inputs'>): string {
+  return `${addressOfWait(spec)}${spec.isNonCancellable ? '/nonCancellable' : ''}`
 }
 
 /**

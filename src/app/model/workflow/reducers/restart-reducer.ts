@@ -67,10 +67,12 @@ export interface RestartedEvent {
   readonly reopened: readonly number[]
   /** The signals that the withdrawn turns have received, if any. */
   readonly discarded?: DiscardedSignals
+  /** Holdfast 0.4 did not store this, but always had redeliveries if it was true. */
+  readonly keepsFirstTurn?: true
 }
 
 export function restarted(run: FunctionRun, event: RestartedEvent): void {
-  const { at, firstNumber, redeliveries, reopened, discarded } = event
+  const { at, firstNumber, redeliveries, reopened, discarded, keepsFirstTurn } = event
   const state = run.function
   if (discarded !== undefined) run.discarded = joinDiscarded(run.discarded, discarded)
   delete state.offer
@@ -88,8 +90,9 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   for (const number of reopened) reopenStep(nodeAt(run, number), at)
   // The command appends one entry to the journal, which records the withdrawal.
   state.entries++
-  // Every turn but the first delivers an outcome, so with nothing to deliver again, the first turn was withdrawn.
-  if (redeliveries.length === 0) state.startsOver = true
+  // A refused update is not delivered again, so there may be no turn that would renew the step of its handler.
+  if (keepsFirstTurn) state.mustCheckHandlers = true
+  else if (redeliveries.length === 0) state.startsOver = true
   if (state.startsOver) delete state.oldPatches
   if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending

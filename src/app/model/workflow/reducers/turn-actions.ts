@@ -69,11 +69,13 @@ export interface TurnActions {
   unseen?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
-  /** Each update arrives as the outcome of a step that waits for it. These steps' update handlers have thrown. */
+  /** Each update arrives as the outcome of a step that waits for it. These steps' updates were refused. */
   rejects?: string[]
   published?: PublishedValue[]
   warnings?: string[]
   ending?: Ending
   /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
   isCleaningUp?: true
+  /** The turn has delivered nothing and run no code. It only opens and closes the steps that listen for handlers. */
+  isListenerUpdate?: true
 }

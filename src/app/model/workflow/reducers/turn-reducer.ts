@@ -14,7 +14,7 @@ import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
-import { keepUnseenSignals, signalFor } from './inbox.js'
+import { keepUnseenSignals, reorderWaits, signalFor } from './inbox.js'
 import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
 
@@ -33,7 +33,7 @@ const REFUSALS_NAMED = 5
 export interface TurnEvent
   extends Pick<
     TurnActions,
-    'cancels' | 'lost' | 'unseen' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp'
+    'cancels' | 'lost' | 'unseen' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp' | 'isListenerUpdate'
   > {
   readonly at: number
   /** The step whose outcome was delivered. */
@@ -47,7 +47,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const { at, steps = [] } = turn
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
-  keepUnseenSignals(run, turn.unseen ?? [], delivered)
+  if (!turn.isListenerUpdate) keepUnseenSignals(run, turn.unseen ?? [], delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
   if (delivered !== undefined) deliver(run, delivered, { askedForNothing })
   addSteps(run, steps, { at, after: delivered?.name ?? null })
@@ -57,6 +57,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
     if (node !== undefined) cancelStep(run, node, 'race')
   }
   for (const wait of turn.closes ?? []) closeWait(run, wait, at)
+  if (turn.isListenerUpdate && run.function.signals.length > 0) reorderWaits(run, at)
   for (const id of turn.answered ?? []) markAnswered(run.function, id)
   for (const value of turn.published ?? []) publish(run.function, value)
   for (const warning of turn.warnings ?? []) warn(run, warning)

@@ -41,6 +41,8 @@ export const WAIT_GROUPS = {
   listening: (node) => node.status === 'pending' && takesSignals(node),
   /** The waits that have been matched with a signal, which the function has yet to receive. */
   matched: (node) => node.status === 'triggered' && node.delivery === 'ready' && takesSignals(node),
+  /** The steps that wait for the next message of a handler, or have yet to deliver it. */
+  listeners: (node) => node.spec.type === 'handler' && (node.delivery === undefined || node.delivery === 'ready'),
   /** The waits whose time has run out, and that end once the earlier signals are delivered. */
   expired: (node) => node.expiredAt !== undefined,
   /** The waits that the function has ended by itself, such as a condition that holds. */

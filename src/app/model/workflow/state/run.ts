@@ -25,7 +25,7 @@ import { assert } from '../../../../common/base/assert.js'
 import type { UseCounts } from '../../entity/rows.js'
 import type { Grant, LimitSpec, Position } from '../../limit/protocol.js'
 import type { Priority } from '../../limit/types.js'
-import type { DiscardedSignals, Labels, RunStatus, StepError } from '../api/types.js'
+import type { DiscardedSignals, Labels, RunStatus, StepError, ValueOrigin } from '../api/types.js'
 import { isEdge, type NodeInput } from '../graphs/graph.js'
 import type { Versions } from '../graphs/versions.js'
 import type { ValueKey } from '../rows/large-values.js'
@@ -73,9 +73,15 @@ export interface Permit {
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
-/** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
+/**
+ * How a function has ended: with its result, with the input of its next round, or with a deliberate error. That input
+ * `isUntransformed` if the function's schema leaves it as it is. A later schema can then parse it like a caller's.
+ */
 export type Ending = SizedValue &
-  ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
+  (
+    | { readonly type: 'returned' | 'continued'; readonly isUntransformed?: true }
+    | { readonly type: 'failed'; readonly error: StepError }
+  )
 
 /**
  * Identifies a job of a workflow function on the worker that has accepted it. `serial` tells the jobs on that host
@@ -119,6 +125,8 @@ export interface QueuedSignal extends SizedValue, Address {
   readonly start?: JoinedStart
   /** The signal was sent to an earlier run with this id, which has ended without reading it. */
   readonly isInherited?: true
+  /** Missing if Holdfast 0.4 has queued the signal. */
+  readonly origin?: ValueOrigin
 }
 
 /** A value of `ctx.publish`. Its `version` is unique within the run. */
@@ -139,6 +147,10 @@ export interface FunctionState {
   hasDiverged?: true
   /** The names for which `ctx.patched` has returned false in this round, as of the last check of the open runs. */
   oldPatches?: readonly string[]
+  /** The input of this round, which comes from `continueAsNew`, `isUntransformed`. See `Ending`. */
+  isInputUntransformed?: true
+  /** The function needs a job even without other work, because its code may have a handler that the run does not know. */
+  mustCheckHandlers?: true
   /** Step numbers are never reused. */
   nextNumber: number
   /** The steps whose outcomes the function has yet to receive, in the order in which they ended. */

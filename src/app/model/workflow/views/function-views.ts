@@ -66,5 +66,6 @@ function isBehind(run: FunctionRun, sinceMs: number): boolean {
   // of a function that keeps continuing as new might wait for ever.
   const isStarting =
     needsFirstTurn(run.function) && (run.function.round === 0 || run.function.signals.some(({ at }) => at <= sinceMs))
-  return isStarting || (nextMatch(run)?.signal.at ?? Number.POSITIVE_INFINITY) <= sinceMs
+  const mayHaveNewHandler = run.function.mustCheckHandlers === true && run.function.job === undefined
+  return isStarting || mayHaveNewHandler || (nextMatch(run)?.signal.at ?? Number.POSITIVE_INFINITY) <= sinceMs
 }

@@ -241,6 +241,7 @@ const BOOKKEEPING_EVENTS = [
   'childrenRetried',
   'jobReported',
   'jobEnded',
+  'handlerAdded',
   'replayed',
   'spilled',
   'failureSpilled',

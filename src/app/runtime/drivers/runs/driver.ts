@@ -564,7 +564,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     const node = workerNodeAt(run, jobId.node)
     const args =
       isFunctionRun(run) && node.number === FUNCTION_NODE
-        ? encode(functionStartOf(run, this.#shard.fence.claimId))
+        ? encode(functionStartOf(run, this.#shard.fence.claimId, this.#shard.definition))
         : encodeJobArguments(argumentsOf(run, node))
     return {
       type,

@@ -9,6 +9,8 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { type BlockedJob, hash, keys, type ReplayCheckProgress, type RowKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
+import { withEffects } from '../../../model/workflow/effects/effects.js'
+import { mustChangeVersion } from '../../../model/workflow/effects/function-effects.js'
 import { isNews, isReplayable, type ReplayResult, recordReplay } from '../../../model/workflow/jobs/replay-results.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
@@ -138,11 +140,18 @@ export class ReplayChecker {
     const turns = run?.function?.entries ?? 0
     await this.#sleep(shard.host.buildPacer.reserve(LOADS.perRun + LOADS.perTurn * turns))
     if (!isReplayable(run)) return
+    if (mustChangeVersion(shard.definition, run)) return this.#changeVersion(id)
     const result = await this.#replay(this.#deps.jobOf(id, run), fleet)
     if (result === null || !isNews(run, result)) return
     const activation = await shard.load(id)
     if (this.#hasChanged(fleet)) return
     activation.step((ctx: RunContext) => recordReplay(ctx, run, result))
+  }
+
+  /** The change of version is one of the effects that follow from the run's state. */
+  async #changeVersion(id: string): Promise<void> {
+    const activation = await this.#shard.load(id)
+    activation.step((ctx: RunContext) => withEffects(ctx, () => {}))
   }
 
   /** Returns undefined if the run is gone or cannot be read, which must not keep the other runs from being checked. */

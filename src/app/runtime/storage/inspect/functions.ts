@@ -16,7 +16,7 @@ import { decode } from '../../../model/entity/values.js'
 import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
 import { requireFunction } from '../../../model/workflow/commands/restart.js'
 import { planRestart, type RestartPlan } from '../../../model/workflow/commands/restart-plan.js'
-import { roundInputOf } from '../../../model/workflow/jobs/function-work.js'
+import { inputOriginOf, roundInputOf } from '../../../model/workflow/jobs/function-work.js'
 import {
   isTakenBack,
   isWithdrawal,
@@ -29,7 +29,7 @@ import {
   type Withdrawal,
 } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
+import { asFunctionRun, nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 
@@ -61,7 +61,17 @@ export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
   const load = async (value: unknown) =>
     isLargeValue(value) ? decode(await storage.load(value, scopeOf(entityName(key), run))) : value
   const input = await load(roundInputOf(run))
-  const journal: Journal = { workflow: key.shard.type, id: key.id, version: run.version, round, input, turns }
+  const origin = inputOriginOf(asFunctionRun(run))
+  const inputOrigin = origin.sent ? { ...origin, sent: [await load(origin.sent[0])] as const } : origin
+  const journal: Journal = {
+    workflow: key.shard.type,
+    id: key.id,
+    version: run.version,
+    round,
+    input,
+    inputOrigin,
+    turns,
+  }
   return { journal, load }
 }
 

@@ -18,6 +18,7 @@ import {
 import { type Deadline, parseDeadline } from '../../../../common/base/deadline.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
+import type { Schema } from '../../../../common/base/schema.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
@@ -35,10 +36,12 @@ import {
   taskDefinitionOf,
 } from '../../../model/workflow/api/task.js'
 import type { RunOptions } from '../../../model/workflow/api/types.js'
+import type { WorkflowDefinition } from '../../../model/workflow/definitions/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
 import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { type CallStack, callStackOf } from './call-stack.js'
 import type { Conditions } from './conditions.js'
-import type { Handlers } from './handlers.js'
+import type { Callbacks, HandlerSpec, Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'
 import type { Publications } from './publications.js'
 import type { AskedStep, StepBody, StepTarget } from './step-target.js'
@@ -100,11 +103,13 @@ export interface ContextTarget extends StepTarget {
   readonly conditions: Conditions
   readonly handlers: Handlers
   readonly publications: Publications
-  readonly oldPatches: Set<string>
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
   /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
   indexInTurn(name: string): number
-  patched(name: string): boolean
+  setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void
+  /** Makes the results of a step's child runs pass this schema. */
+  expectResults(step: string, schema: Schema): void
+  patched(name: string, placeOf: () => CallStack): boolean
   shouldContinueAsNew(): boolean
   continueAsNew(input: unknown): unknown
 }
@@ -114,6 +119,16 @@ export function createContext(target: ContextTarget): WorkflowContext {
   const builder = stepBuilder(add, 'ctx')
   /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
   const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
+  const children = (workflow: unknown, asked: unknown) => {
+    const { output } = (workflow as WorkflowDefinition).runSchemas
+    if (output !== undefined) target.expectResults((asked as AskedStep).name, output)
+    return asked
+  }
+  const patched = (name: string): boolean =>
+    target.guard(`patched(${quoted(name)})`, () => {
+      expectStepName(name)
+      return target.patched(name, () => callStackOf(patched))
+    }) ?? false
   const context = {
     runId: target.runId,
     random: () => target.guard('random', () => target.random.number()) ?? refuseValue('random'),
@@ -153,10 +168,11 @@ export function createContext(target: ContextTarget): WorkflowContext {
       }
     },
     child: (workflow: unknown, input: unknown, ...extra: unknown[]) =>
-      step('child', () => builder.child(workflow, input, ...extra)),
+      step('child', () => children(workflow, builder.child(workflow, input, ...extra))),
     map: (workflow: unknown, items: unknown, options?: object) =>
       step('map', () => {
-        if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
+        if (Array.isArray(items) && items.length <= CHILDREN_MAX)
+          return children(workflow, builder.map(workflow, items, options))
         throw invalidArgument('the items', items, `an array of at most ${CHILDREN_MAX} items (nest maps for more)`)
       }),
     sleep: (name: string, duration: Duration | Date) =>
@@ -176,13 +192,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
       }),
     ...messageMethods(target),
     ...scopeMethods(target),
-    patched: (name: string) =>
-      target.guard(`patched(${quoted(name)})`, () => {
-        expectStepName(name)
-        const isPatched = target.patched(name)
-        if (!isPatched) target.oldPatches.add(name)
-        return isPatched
-      }) ?? false,
+    patched,
     continueAsNew: (input: unknown, ...extra: unknown[]) =>
       target.guard('continueAsNew', () => {
         expectNoExtraArguments('it', extra, ONE_VALUE)
@@ -217,11 +227,14 @@ function messageMethods(target: ContextTarget) {
       target.guard(`${method}(${quoted(name)})`, () => {
         expectName('the name', name)
         expectArgument('the handler', handler, 'a function')
-        expectNoExtraArguments('it', extra, 'validate with a schema, or at the start of the handler')
-        target.expectDeclared(method === 'onUpdate' ? 'updates' : 'signals', name)
-        return target.handlers.set(
-          { type: 'handler', target: name, ...(method === 'onUpdate' && { isUpdate: true }) },
-          handler,
+        const isUpdate = method === 'onUpdate'
+        expectNoExtraArguments('it', extra.slice(isUpdate ? 1 : 0), 'only an update can have a validator')
+        const [options = {}] = extra as [Pick<Callbacks, 'validator'>?]
+        expectOptions(options, { validator: 'a function or undefined' })
+        target.expectDeclared(isUpdate ? 'updates' : 'signals', name)
+        return target.setHandler(
+          { type: 'handler', target: name, ...(isUpdate && { isUpdate }) },
+          { handler, ...options },
         )
       }) ?? (() => {})
   return {

@@ -42,8 +42,20 @@ export function divergence({ outcome, steps }: JournalTurn, difference: string):
   const place = outcome ? `after ${outcome.step}` : 'at its start'
   // A restart from a step repeats the turn that asked for it, and all later turns. So naming a step of this turn
   // repeats less than naming the step whose outcome began it.
-  const from = outcome ? ` from ${steps[0]?.name ?? outcome.step}` : ''
+  const from = outcome ? ` from ${steps.find(({ type }) => type !== 'handler')?.name ?? outcome.step}` : ''
   return `the function has diverged ${place}: ${difference}. ${ADVICE}, and restart the run${from}`
+}
+
+/** Builds the message for a signal or an update that the run has received, and for which the code has no handler. */
+export function missingHandler(what: string): string {
+  const advice = "Keep the handler, or raise the function's version, so that the run does not forget what it was sent"
+  return `the function has diverged: it has received ${what}, but the code has no handler for it at that point. ${advice}`
+}
+
+/** Builds the message for a stored value that does not pass the code's schema. */
+export function invalidStoredValue(problem: string): string {
+  const advice = 'Roll back, or let the schema accept the stored value, for example with a constant default'
+  return `the function has diverged: ${problem}. ${advice}`
 }
 
 /** Describes the fault of a replay without the advice for a run that is stuck on it. */

@@ -9,18 +9,19 @@
  * - A run *unwinds* after it was cancelled or has failed: the function still takes turns, so that it can clean up.
  * - A *cause* is the hash from which a step's idempotency key is derived.
  *
- * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`. An *inline step* runs its *body* on the
- *   function's own worker. A step is *open* until the function has received its outcome. A *node* is a step as the run
- *   stores it.
+ * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`, and a *listener* is the step that waits for its
+ * next message. An *inline step* runs its *body* on the function's own worker. A step is *open* until the function has
+ * received its outcome. A *node* is a step as the run stores it.
  */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
+import type { Schema } from '../../../../common/base/schema.js'
 import type { Handler } from '../../../model/entity/definition.js'
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { expectDeclared, type RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/api/task.js'
-import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
+import type { JournalOutcome, JournalTurn, ValueOrigin } from '../../../model/workflow/api/types.js'
 import { MESSAGE_BYTES_MAX } from '../../../model/workflow/effects/outbox-room.js'
 import { decodeResult } from '../../../model/workflow/effects/results.js'
 import { CancelledError } from '../../../model/workflow/errors/cancelled-error.js'
@@ -40,19 +41,24 @@ import {
   exceedsLimit,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
+import { isLeftUnchanged } from '../../../model/workflow/rows/stored-values.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import type { Ending } from '../../../model/workflow/state/run.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
+import { type CallStack, callStackOf } from './call-stack.js'
 import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
 import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
-import { divergence, divergenceOf } from './divergence.js'
-import { Handlers, isCancellation, type Received } from './handlers.js'
+import { divergence, divergenceOf, invalidStoredValue, missingHandler } from './divergence.js'
+import { type Callbacks, type HandlerSpec, Handlers, isCancellation, type Message } from './handlers.js'
+import { Listeners, messageNameOf } from './listeners.js'
 import { afterMicrotasks } from './microtasks.js'
 import { NondeterminismWatcher, unwatched } from './nondeterminism.js'
 import { OpenSteps } from './open-steps.js'
 import { OutgoingValues } from './outgoing-values.js'
+import { Patches } from './patches.js'
 import { Publications } from './publications.js'
+import { atTime, parseStored } from './received-values.js'
 import { lostBranchOf, type Scope, Scopes } from './scopes.js'
 import { type DeliveredOutcome, StepCauses } from './step-causes.js'
 import { StepPromise } from './step-promise.js'
@@ -71,6 +77,8 @@ const COMPENSATED_BYTES_MAX = 2 * 1024
 const CONTINUE_MARK = '#continueAsNew'
 /** The mark of the first turn that was taken while the run was known to be unwinding. */
 const UNWINDING_MARK = '#unwinding'
+/** The mark of a turn that has refused an update without calling its handler. */
+const SKIPPED_MARK = '#skipped'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
@@ -82,6 +90,7 @@ export interface FunctionCall {
   readonly workflow: string
   readonly runId: string
   readonly input: unknown
+  readonly inputOrigin?: ValueOrigin | undefined
   /** Whether the input comes from `ctx.continueAsNew`. */
   readonly isContinued?: boolean
   /** Whether an uncaught `StepFailedError` fails the run. */
@@ -96,12 +105,24 @@ export interface FunctionCall {
   readonly loadOutcome?: (outcome: JournalOutcome) => Promise<JournalOutcome>
 }
 
+/** What a replay assumes beyond its journal, because an earlier replay has diverged. See replay.ts. */
+export interface Assumptions {
+  /** The listeners of the refused updates that must not be given to their handlers. */
+  readonly skippedUpdates?: ReadonlySet<string>
+  /** The patches whose changes the run has made before they were guarded. */
+  readonly unmarkedPatches?: readonly string[]
+}
+
 /** Why an execution cannot continue. The turn in which a fault occurs is never committed. */
 export interface Fault {
   readonly type: 'misuse' | 'diverged' | 'threw'
   readonly error: unknown
   /** The step whose failure the function has not caught. */
   readonly uncaughtStep?: string
+  /** The update whose handler has thrown. */
+  readonly update?: string
+  /** The listener of an update that was refused, and that the code would now accept. A replay can skip that update. */
+  readonly outdatedRefusal?: string
 }
 
 /** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
@@ -123,6 +144,8 @@ export class Execution implements ContextTarget {
   hasStarted = false
   /** Whether the run is known to be stopping. Only live turns depend on it. */
   isUnwinding = false
+  /** Whether the next round would use a higher version of the function. Only live turns depend on it. */
+  hasNewerVersion = false
   /** The total size of the outcomes that the function has received. */
   bytes = 0
   ending: Ending | null = null
@@ -134,16 +157,18 @@ export class Execution implements ContextTarget {
   readonly scopes: Scopes = new Scopes((steps) => this.guard('race', () => this.#cancel(steps)))
   readonly conditions: Conditions = new Conditions(this)
   readonly causes = new StepCauses()
-  /** The names for which `ctx.patched` has returned false. */
-  readonly oldPatches = new Set<string>()
   readonly handlers: Handlers
+  readonly listeners = new Listeners()
+  readonly patches: Patches
   readonly publications: Publications
   readonly #call: FunctionCall
   readonly #open = new OpenSteps()
   /** Shared by all `StepPromise`s, which use it to notice that another step has won a `Promise.race`. */
   readonly #calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
-  readonly #patches = new Map<string, boolean>()
+  readonly #skippedUpdates: ReadonlySet<string>
+  /** The `output` schemas of the open steps that run children. */
+  readonly #resultSchemas = new Map<string, Schema>()
   /**
    * Maps the error of each failed step to the step's name. An error that the function itself has made is not in here.
    */
@@ -158,6 +183,7 @@ export class Execution implements ContextTarget {
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
+  #shouldContinueAsNew = false
   /**
    * Becomes true with the first turn after `isUnwinding` was set. That turn gets a mark, so a replay sets this at the
    * same point.
@@ -169,8 +195,14 @@ export class Execution implements ContextTarget {
   /** The value that `ctx.continueAsNew` has returned. */
   #continuation: Ending | null = null
 
-  constructor(call: FunctionCall) {
+  constructor(call: FunctionCall, { skippedUpdates = new Set(), unmarkedPatches = [] }: Assumptions = {}) {
     this.#call = call
+    this.#skippedUpdates = skippedUpdates
+    this.patches = new Patches(call.handler, unmarkedPatches, {
+      mark: (name, liveAnswer) => this.#mark(name, liveAnswer),
+      hasOpenStepAt: (place) => this.#open.askedAround(place).some((name) => this.indexInTurn(name) < 0),
+      warn: (message) => this.#record('warnings', message),
+    })
     this.runId = call.runId
     this.causes.mayHistoryDiffer = call.isContinued === true
     this.handlers = new Handlers(this, call.schemas)
@@ -201,16 +233,16 @@ export class Execution implements ContextTarget {
   }
 
   get isListening(): boolean {
-    return this.#open.hasListeners
+    return this.#open.hasListeners || this.handlers.active.length > 0
   }
 
   isOpen(step: string): boolean {
-    return this.#open.get(step) !== undefined
+    return this.#open.get(step) !== undefined || this.listeners.has(step)
   }
 
   waitsForSignal(step: string): boolean {
     const open = this.#open.get(step)
-    return open !== undefined && takesSignals(open)
+    return open === undefined ? this.listeners.has(step) : takesSignals(open)
   }
 
   bodyOf(step: string): TaskDefinition | undefined {
@@ -218,25 +250,50 @@ export class Execution implements ContextTarget {
   }
 
   /** Takes a live turn. Without an outcome, it calls the function. The result is meaningless if `fault` is then set. */
-  takeTurn(nowMs: number, outcome?: JournalOutcome): Promise<TurnActions> {
+  takeTurn(nowMs: number, outcome?: DeliveredOutcome): Promise<TurnActions> {
     return this.#runTurn(Math.max(nowMs, this.nowMs), outcome, null)
+  }
+
+  /**
+   * Returns a turn that only opens and closes listeners, if the run has others than the handlers need. That is so after a
+   * deploy has added or removed a handler.
+   */
+  maybeUpdateListeners(): TurnActions | null {
+    if (!this.hasStarted || this.fault !== null) return null
+    const turn: TurnActions = { steps: [], patches: [], isListenerUpdate: true }
+    this.#turn = turn
+    this.#updateListeners()
+    this.#turn = null
+    const hasChanges = turn.steps.length > 0 || turn.closes !== undefined
+    return hasChanges && this.fault === null ? turn : null
   }
 
   /** Repeats a committed turn. Sets `fault` unless the function asks for the same steps. */
   async replayTurn(recorded: JournalTurn): Promise<void> {
+    this.#stepCount += this.listeners.noteRecorded(recorded)
+    if (recorded.outcome === undefined && this.hasStarted) return
     const turn = await this.#runTurn(recorded.at, recorded.outcome, recorded)
-    if (this.fault?.type === 'misuse') return
-    const difference =
-      this.fault === null
-        ? divergenceOf(recorded, journalTurnOf(recorded.at, turn))
-        : divergence(recorded, `the code now throws ${messageOf(this.fault.error)}`)
-    if (difference !== null) this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
+    const history = this.listeners.historyOf(recorded)
+    const isSkipped = this.#isSkipped(recorded)
+    if (this.fault?.type === 'threw') {
+      const difference = divergence(history, `the code now throws ${messageOf(this.fault.error)}`)
+      this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
+    } else if (this.fault === null) {
+      // A handler that is skipped draws no random values.
+      const expected = isSkipped ? { ...history, patches: turn.patches } : history
+      const difference = divergenceOf(expected, journalTurnOf(recorded.at, turn))
+      if (difference !== null) this.#diverge(difference)
+    }
+    if (this.fault !== null && !isSkipped && isMereRefusal(history))
+      this.fault = { ...this.fault, outdatedRefusal: recorded.outcome!.step }
   }
 
   /** Runs the implementation of `ctx.<what>`. An error, or a call between turns, sets `fault` and returns undefined. */
   guard<T>(what: string, action: () => T): T | undefined {
     if (this.#turn === null)
       this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
+    if (this.handlers.isValidating && what !== 'shouldContinueAsNew')
+      this.#misuse(`a validator used ctx.${what}; it must only read variables`)
     if (this.fault !== null) return undefined
     try {
       return action()
@@ -254,6 +311,8 @@ export class Execution implements ContextTarget {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
+    if (partial.type === 'signal' && this.handlers.isActiveFor(partial))
+      throw invalid('this signal has a handler; remove that, or use ctx.condition')
     // The first value is the receiver's id. The command's arguments follow.
     if (partial.type === 'command') expectCommandFits(values.slice(1))
     const baseName = nodeNames([{ inputs: [], ...partial }])[0]!
@@ -269,7 +328,7 @@ export class Execution implements ContextTarget {
       ...partial,
       ...(scope.isNonCancellable && { isNonCancellable: true }),
     }
-    const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
+    const bytes = bytesOf(name, spec)
     // These values are hashed, so that a replay can check that it asks for the same step.
     const compared = spec.question === undefined ? values : [spec.question]
     const hash = compared.length > 0 ? hashOf(compared) : undefined
@@ -277,7 +336,9 @@ export class Execution implements ContextTarget {
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
       this.#countStep()
-      this.#open.add({ name, spec, scope, promise, body: body && this.#withKeyCheck(body), isCancelled: isRefused })
+      const stack = this.patches.pending.length > 0 ? callStackOf(this.addStep) : undefined
+      const checkedBody = body && this.#withKeyCheck(body)
+      this.#open.add({ name, spec, scope, promise, body: checkedBody, isCancelled: isRefused, stack })
     }
     if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
     this.#actions.steps.push({
@@ -311,8 +372,25 @@ export class Execution implements ContextTarget {
     this.#record('rejects', step)
   }
 
-  onHandlerError(error: unknown): void {
-    this.#onThrow(error)
+  setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void {
+    this.#open.expectNoWaitFor(spec)
+    return this.handlers.set(spec, callbacks)
+  }
+
+  /** A function whose outcome is decided is not retried, so then any error refuses. So does one that the journal has. */
+  isRefusal(step: string, error: unknown): boolean {
+    if (this.#isDecided || this.#recorded?.rejects?.includes(step)) return true
+    const isDeliberate = error instanceof RejectedError || error instanceof NonRetryableError
+    return isDeliberate || isCancellation(error) || this.#stepErrors.has(this.#unwrap(error))
+  }
+
+  onHandlerError(error: unknown, { name, update }: Message): void {
+    if (update !== undefined && this.#turn !== null) this.fault ??= { type: 'threw', error, update: name }
+    else this.#onThrow(error)
+  }
+
+  expectResults(step: string, schema: Schema): void {
+    this.#resultSchemas.set(step, schema)
   }
 
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void {
@@ -323,20 +401,15 @@ export class Execution implements ContextTarget {
     return this.#actions.steps.findLastIndex((step) => step.name === name)
   }
 
-  /**
-   * Implements `ctx.patched`. The first call for a name decides the answer for the round. It is false only if that call
-   * is in the replay of a turn that was first taken by older code, without the patch.
-   */
-  patched(name: string): boolean {
-    if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
-    return this.#patches.get(name) === true
+  patched(name: string, placeOf: () => CallStack): boolean {
+    return this.patches.isApplied(name, placeOf)
   }
 
-  /** Becomes true once the round has used half of either limit, and then stays true. */
+  /** Becomes true once the round has used half of either limit, or has a newer version to go to, and then stays true. */
   shouldContinueAsNew(): boolean {
     const isLong = 2 * this.#stepCount >= ROUND_STEPS_MAX || 2 * this.bytes >= ROUND_BYTES_MAX
-    if (!this.#patches.has(CONTINUE_MARK) && this.#mark(CONTINUE_MARK, isLong)) this.#patches.set(CONTINUE_MARK, true)
-    return this.#patches.has(CONTINUE_MARK)
+    this.#shouldContinueAsNew ||= this.#mark(CONTINUE_MARK, isLong || this.hasNewerVersion)
+    return this.#shouldContinueAsNew
   }
 
   continueAsNew(input: unknown): unknown {
@@ -346,8 +419,20 @@ export class Execution implements ContextTarget {
       throw invalid(
         'a handler is still running, and the next round would miss what it does; first remove the handlers, with the functions that onSignal and onUpdate have returned, and await ctx.condition(() => ctx.allHandlersFinished)',
       )
-    this.#continuation = this.#endingWith('continued', 'the input', input)
+    const ending = this.#endingWith('continued', 'the input', input)
+    this.#continuation = this.#recorded === null ? this.#withCheckedInput(ending, input) : ending
     return this.#continuation
+  }
+
+  /** An invalid input must not be committed, because no later code could take it back. */
+  #withCheckedInput(ending: Ending, input: unknown): Ending {
+    const schema = this.#call.schemas?.input
+    if (atTime(this.nowMs, () => isLeftUnchanged(schema, input)))
+      return { ...ending, type: 'continued', isUntransformed: true }
+    const { isParsed, sent = [this.#call.input] as const, example } = this.#inputOrigin
+    const sample = isParsed ? example : sent
+    parseStored('the input', schema, input, { at: this.nowMs, isParsed: true, ...(sample && { example: sample }) })
+    return ending
   }
 
   /**
@@ -391,7 +476,7 @@ export class Execution implements ContextTarget {
     return this.causes.fromDescription(spec.type, step.baseName, step.subject, spec.childId, undone)
   }
 
-  #runTurn(at: number, outcome: JournalOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
+  #runTurn(at: number, outcome: DeliveredOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
     const turn: TurnActions = { steps: [], patches: [] }
     this.outgoing.beginTurn()
     this.#turn = turn
@@ -416,9 +501,10 @@ export class Execution implements ContextTarget {
   #endTurn(turn: TurnActions): void {
     if (this.#isLive) this.conditions.addSteps()
     this.#watcher?.endTurn()
+    if (this.#recorded === null) this.#updateListeners()
     if (this.#continuation !== null && this.ending !== this.#continuation && this.ending?.type !== 'failed')
       this.#misuse('the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)')
-    if (this.ending === null && this.#open.size === 0)
+    if (this.ending === null && this.#open.size === 0 && !this.isListening)
       this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
     if (this.ending !== null && this.#hasCleanup) turn.isCleaningUp = true
     for (const step of this.scopes.takeLostSteps((branch) => this.#open.hasStepsIn(branch))) this.#record('lost', step)
@@ -426,8 +512,27 @@ export class Execution implements ContextTarget {
     if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
     if (this.#recorded === null) this.#publish()
     else this.publications.replay()
+    this.patches.endTurn(this.#recorded?.patches)
+    if (this.#recorded?.patches?.includes(CONTINUE_MARK)) this.#shouldContinueAsNew = true
     this.#turn = null
     this.#recorded = null
+  }
+
+  /** Gives the run one listener for each handler. Once the function has ended, the run gives them all up by itself. */
+  #updateListeners(): void {
+    if (this.ending !== null) return
+    const { stale, missing } = this.listeners.differenceTo(this.handlers.active)
+    for (const name of stale) {
+      this.listeners.close(name)
+      this.#record('closes', { name, status: 'cancelled' })
+    }
+    for (const partial of missing) {
+      const name = this.#uniqueName(partial.target)
+      const spec = { inputs: [], ...partial }
+      this.guard(spec.isUpdate ? 'onUpdate' : 'onSignal', () => this.#countStep())
+      this.listeners.open(name, spec)
+      this.#actions.steps.push({ name, spec, bytes: bytesOf(name, spec) })
+    }
   }
 
   /** Records the changes of published values. Their getters run after every turn, so none may ask for a step. */
@@ -453,6 +558,14 @@ export class Execution implements ContextTarget {
     return (
       this.handlers.running > 0 || this.scopes.shieldedCalls > 0 || this.#open.hasCleanup || this.conditions.hasCleanup
     )
+  }
+
+  get #isDecided(): boolean {
+    return this.ending !== null || this.#hasBegunUnwinding
+  }
+
+  get #inputOrigin(): ValueOrigin {
+    return this.#call.inputOrigin ?? { at: this.nowMs, isParsed: true }
   }
 
   get #actions(): TurnActions {
@@ -507,12 +620,14 @@ export class Execution implements ContextTarget {
   }
 
   #start(): void {
-    const { handler, input } = this.#call
+    const { handler, input, schemas } = this.#call
     this.hasStarted = true
     this.causes.onStart(input)
+    const parsed = this.#parse('the input', schemas?.input, input, this.#inputOrigin)
+    if (this.fault !== null) return
     const call = async () => {
-      const returned = handler(createContext(this), cloneRunValue(input))
-      if (this.#open.size > 0 && !(returned instanceof Promise))
+      const returned = handler(createContext(this), parsed)
+      if ((this.#open.size > 0 || this.isListening) && !(returned instanceof Promise))
         this.#misuse(`the function has started steps, but returned no promise; make it async, or ${GRAPH_ADVICE}`)
       return returned
     }
@@ -528,19 +643,84 @@ export class Execution implements ContextTarget {
     const open = this.#open.get(step)
     this.outgoing.closeStep(step)
     this.bytes += bytes
-    if (open === undefined) return
-    this.causes.onOutcome(outcome, open.promise.soleReaction)
+    if (!this.isOpen(step)) return
+    this.causes.onOutcome(outcome, open?.promise.soleReaction)
     this.#maybeRecordKeyWarning()
+    if (open === undefined) return this.#deliverMessage(outcome)
     const problem = this.#variables?.takeProblem(step)
     if (problem && cancelled === undefined) this.log.warn(problem)
     // A wait that has timed out has no bytes.
     this.#open.remove(open, { hasSignal: bytes > 0 })
     if (cancelled !== undefined) return open.promise.settle('rejected', new CancelledError(step, cancelled))
-    if (error === undefined) return open.promise.settle('fulfilled', resolutionOf(open.spec, outcome))
+    if (error === undefined) {
+      const value = this.#resolutionOf(open.spec, outcome)
+      if (this.fault === null) open.promise.settle('fulfilled', value)
+      return
+    }
     const rejection = rejectionOf(error)
     this.#stepErrors.set(rejection, error.step)
     this.#open.noteFailure(open, error.message)
     open.promise.settle('rejected', rejection)
+  }
+
+  /** Gives the outcome of a listener to its handler. */
+  #deliverMessage(outcome: DeliveredOutcome): void {
+    const { step, update, cancelled, failedWith, isRedelivery, value, origin } = outcome
+    const message = { name: messageNameOf(step), step, update }
+    this.listeners.close(step)
+    if (cancelled !== undefined) {
+      if (cancelled.reason !== 'race') this.handlers.areCancelled = true
+      return
+    }
+    if (this.#recorded !== null && this.#isSkipped(this.#recorded)) return this.addRejection(step)
+    if (failedWith !== undefined) {
+      this.#mark(SKIPPED_MARK, true)
+      return this.handlers.refuse(message, failedWith.error)
+    }
+    const { signals, updates } = this.#call.schemas ?? {}
+    const what = `the ${update === undefined ? 'signal' : 'update'} ${message.name}`
+    if (!this.handlers.hasHandlerFor(message)) return this.#diverge(missingHandler(what))
+    const schema = update === undefined ? signals?.get(message.name) : updates?.get(message.name)?.input
+    const data = this.#parse(what, schema, value, origin)
+    if (this.fault !== null) return
+    const isNew = this.#recorded === null && !isRedelivery
+    if (isNew && this.handlers.maybeRefuse(message, data)) this.#mark(SKIPPED_MARK, true)
+    else this.handlers.deliver(message, data)
+  }
+
+  /** Whether a recorded turn has refused an update whose handler must not be called. */
+  #isSkipped(recorded: JournalTurn): boolean {
+    if (recorded.patches?.includes(SKIPPED_MARK)) return true
+    return this.#skippedUpdates.has(recorded.outcome?.step ?? '') && isMereRefusal(this.listeners.historyOf(recorded))
+  }
+
+  /** Returns the value that the function gets when it awaits a step. */
+  #resolutionOf({ type, target, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
+    const { step, bytes, origin } = outcome
+    if (type === 'signal' && bytes > 0) {
+      const data = this.#parse(`the signal ${target}`, this.#call.schemas?.signals.get(target), outcome.value, origin)
+      // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.
+      return data === undefined && ms !== undefined ? true : data
+    }
+    const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
+    const schema = this.#resultSchemas.get(step)
+    if (schema === undefined) return value
+    this.#resultSchemas.delete(step)
+    const parse = (result: unknown) => this.#parse(`the result of ${step}`, schema, result)
+    return type === 'map' ? (value as unknown[] | undefined)?.map(parse) : parse(value)
+  }
+
+  /** Returns a copy of a stored value that passes the schema, or else sets `fault`. */
+  #parse(what: string, schema: Schema | undefined, stored: unknown, origin?: ValueOrigin): unknown {
+    try {
+      return parseStored(what, schema, stored, origin ?? { at: this.nowMs, isParsed: true })
+    } catch (error) {
+      return this.#diverge(invalidStoredValue((error as Error).message))
+    }
+  }
+
+  #diverge(message: string): void {
+    this.fault ??= { type: 'diverged', error: faultError('DivergenceError', message) }
   }
 
   #onReturn(value: unknown): void {
@@ -561,7 +741,7 @@ export class Execution implements ContextTarget {
    */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
-    const isDecided = this.ending !== null || this.#hasBegunUnwinding
+    const isDecided = this.#isDecided
     if (isDecided && !isCancellation(error))
       this.#record('warnings', `after the outcome of the run was decided, the function threw ${messageOf(error)}`)
     if (this.ending !== null) return
@@ -622,10 +802,14 @@ export class Execution implements ContextTarget {
     return copyIntoRun(what, value, `${this.#call.workflow}/${this.runId}`)
   }
 
+  /** Listeners keep the names that the journal has for them, so that a new handler does not rename other steps. */
   #uniqueName(name: string): string {
-    const use = (this.#nameUses.get(name) ?? 0) + 1
-    this.#nameUses.set(name, use)
-    return use === 1 ? name : `${name}#${use}`
+    for (let use = (this.#nameUses.get(name) ?? 0) + 1; ; use++) {
+      const unique = use === 1 ? name : `${name}#${use}`
+      if (this.listeners.has(unique)) continue
+      this.#nameUses.set(name, use)
+      return unique
+    }
   }
 
   /**
@@ -650,13 +834,14 @@ export class Execution implements ContextTarget {
   }
 }
 
-/** Returns the value that the function gets when it awaits a step. */
-function resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
-  const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
-  if (type === 'handler') return { value, update: outcome.update } satisfies Received
-  // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.
-  const looksLikeTimeout = type === 'signal' && ms !== undefined && outcome.bytes > 0 && value === undefined
-  return looksLikeTimeout ? true : value
+/** Whether a turn has done nothing but refuse the update that it has received. */
+function isMereRefusal({ outcome, rejects = [], steps, cancels = [], closes = [], ending }: JournalTurn): boolean {
+  const hasEffects = steps.length + cancels.length + closes.length > 0 || ending !== undefined
+  return !hasEffects && rejects.length === 1 && rejects[0] === outcome?.step
+}
+
+function bytesOf(name: string, spec: NodeSpec): number {
+  return NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
 }
 
 /** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */

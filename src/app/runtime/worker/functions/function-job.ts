@@ -104,7 +104,8 @@ export class FunctionJob implements WorkerJob {
     this.#host = host
     this.#task = task
     this.#start = decode(job.args)
-    this.#work = { ready: this.#start.ready, attempts: [], isUnwinding: this.#start.isUnwinding, isStopping: false }
+    const { ready, listeners, isUnwinding } = this.#start
+    this.#work = { ready, listeners, attempts: [], isUnwinding, isStopping: false }
     this.#steps = new InlineSteps(host, job, () => this.#onWake())
     this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
   }
@@ -256,6 +257,8 @@ export class FunctionJob implements WorkerJob {
     const replied = this.#sendReport(report)
     if (state !== 'busy') this.#host.executions.expect(this.#cacheKey, replied)
     await replied
+    if (this.#function.isSpoiled && !this.isStopped && !this.#isStale)
+      await this.#failOnError(() => this.#function.rebuild())
   }
 
   async #takeTurns(
@@ -267,6 +270,8 @@ export class FunctionJob implements WorkerJob {
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
     this.#function.execution.causes.round = this.#start.cause
     this.#function.execution.isUnwinding = this.#work.isUnwinding
+    this.#function.execution.hasNewerVersion = this.#start.hasNewerVersion
+    this.#function.execution.listeners.setOpen(this.#work.listeners)
     // Results of inline steps are delivered *early*, before the run has recorded them. But not if a signal may have
     // come first, because only the run knows that order.
     const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])
@@ -281,6 +286,7 @@ export class FunctionJob implements WorkerJob {
    */
   #stateAfter(turns: readonly TurnReport[]): FunctionReport['state'] {
     if (this.#steps.isRunning || this.#steps.hasResults) return 'busy'
+    if (this.#function.isSpoiled && !this.#isStale && this.#fault === null) return 'busy'
     // The advice on how to repair a fault is worked out from the journal. So commit the earlier turns first, and report
     // the fault in the next cycle.
     if (this.#fault !== null) return turns.length > 0 ? 'busy' : 'leaving'
@@ -305,7 +311,7 @@ export class FunctionJob implements WorkerJob {
     // If the function has thrown a step's failure, find out whether retrying that step could get the run going again.
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
-    const cause = type === 'threw' ? describeThrown(error) : (error as Error).message
+    const cause = type === 'threw' ? describeThrown(this.#fault!) : (error as Error).message
     // A retry is useful because it may run on fixed code. But an uncaught failure of a step would only be thrown again,
     // and in development the error should show at once.
     const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
@@ -359,7 +365,7 @@ export class FunctionJob implements WorkerJob {
   #end(isSuspended: boolean): void {
     const isCurrent = isSuspended && !this.#isStale && !this.#isCancelled && this.#fault === null
     this.abort('the job of the function has ended')
-    if (isCurrent) this.#host.executions.put(this.#cacheKey, this.#function)
+    if (isCurrent && !this.#function.isSpoiled) this.#host.executions.put(this.#cacheKey, this.#function)
     this.#host.drop(this)
   }
 
@@ -383,12 +389,13 @@ export function newExecutionFor(
 ): JournaledExecution {
   const { ports, app } = host
   const { type, id, shard, jobId } = job
-  const { input, round, failsOnUncaught } = start
+  const { input, inputOrigin, round, failsOnUncaught } = start
   const call = {
     handler: task.handler,
     workflow: type,
     runId: id,
     input,
+    inputOrigin,
     failsOnUncaught,
     logger: ports.logger,
     schemas: task.runSchemas,
@@ -400,8 +407,9 @@ export function newExecutionFor(
   return new JournaledExecution(ports, call, journal, logFieldsOf(job))
 }
 
-/** Adds a hint for `RejectedError`, which fails an entity's command but leaves a run stuck. */
-function describeThrown(error: unknown): string {
+/** Adds a hint if the error may have been meant to refuse an update or to fail the run. */
+function describeThrown({ error, update }: Fault): string {
+  if (update !== undefined) return `${messageOf(error)}; to refuse the update ${update}, throw RejectedError instead`
   const isOwnRejection = error instanceof RejectedError && !(error instanceof StepFailedError)
   const advice = isOwnRejection ? '; to fail the run, throw NonRetryableError instead' : ''
   return messageOf(error) + advice

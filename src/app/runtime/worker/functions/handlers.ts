@@ -1,51 +1,68 @@
+import { AsyncResource } from 'node:async_hooks'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
 import { validate } from '../../../model/entity/schema.js'
+import { expectSynchronous } from '../../../model/entity/values.js'
 import type { RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { CancelledError } from '../../../model/workflow/errors/cancelled-error.js'
 import { describeFailure, toStepError } from '../../../model/workflow/errors/failure.js'
 import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
-import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
+import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
-import { encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { lostBranchOf, type Scope } from './scopes.js'
 import type { StepTarget } from './step-target.js'
 
 const ANSWER_BYTES_MAX = 64 * 1024
 
-/** The outcome of a handler's waiting step. `update` is the id of the update, or undefined for a signal. */
-export interface Received {
-  readonly value: unknown
+export type HandlerSpec = Omit<NodeSpec, 'inputs'>
+
+/** A signal or an update. `step` is the listener that has received it, and `update` is the id of an update. */
+export interface Message {
+  readonly name: string
+  readonly step: string
   readonly update: string | undefined
 }
 
+export interface Callbacks {
+  readonly handler: Handler
+  readonly validator?: Handler | undefined
+}
+
 /** What the handlers need from the function's `Execution`. */
-interface HandlersDeps extends StepTarget {
+interface HandlersDeps extends Pick<StepTarget, 'guard' | 'scopes'> {
   readonly log: LeveledLogger
-  isOpen(step: string): boolean
-  onHandlerError(error: unknown): void
+  /** Whether an error of an update's handler refuses that update. Any other error is a bug. */
+  isRefusal(step: string, error: unknown): boolean
+  onHandlerError(error: unknown, message: Message): void
   addAnswer(answer: UpdateAnswer): void
   addRejection(step: string): void
 }
 
-interface Registration {
-  readonly spec: Omit<NodeSpec, 'inputs'>
-  readonly handler: Handler
-  /** The name of the step that waits for the next signal. */
-  step: string
+interface Registration extends Callbacks {
+  readonly spec: HandlerSpec
+  readonly scope: Scope
+  /** The handler runs in this async context, and so in the same `ctx.race` branch or `ctx.nonCancellable` as `set`. */
+  readonly context: AsyncResource
 }
 
 /**
  * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution of a workflow function (decision 0122). An *update* is
  * a signal whose sender gets the handler's answer.
  *
- * A handler is built from ordinary steps. It has one open step that waits for the next signal. When that step receives
- * one, the next such step is added at once, and then the handler is called. So a replay calls handlers in the same
- * order. Calls of `guard` turn an error, or a use of `ctx` at the wrong time, into a fault that stops the execution.
+ * This class knows which handlers the code has set, and calls them. Setting one is no part of the history that a replay
+ * compares. `Listeners` tells the run about them.
+ *
+ * Calls of `guard` turn an error, or a use of `ctx` at the wrong time, into a fault that stops the execution.
  */
 export class Handlers {
   /** The number of calls that have not ended. */
   running = 0
+  /** A validator is running. A replay skips it, so it must not use `ctx`. */
+  isValidating = false
+  /** The run is stopping, and has cancelled the handlers outside `ctx.nonCancellable`. */
+  areCancelled = false
   readonly #target: HandlersDeps
   readonly #schemas: RunSchemas | undefined
   /** The current handler for each signal or update, by `addressOfWait`. */
@@ -56,55 +73,88 @@ export class Handlers {
     this.#schemas = schemas
   }
 
-  /** Returns a function that removes the handler. */
-  set(spec: Registration['spec'], handler: Handler): () => void {
-    const earlier = this.#byAddress.get(addressOfWait(spec))
-    if (earlier !== undefined) this.#stopWaiting(earlier)
-    const registration = { spec, handler, step: '' }
-    this.#byAddress.set(addressOfWait(spec), registration)
-    this.#wait(registration)
-    return () => this.#target.guard(labelOf(registration), () => this.#stopWaiting(registration))
+  /** Describes the handlers that take further messages. */
+  get active(): HandlerSpec[] {
+    return [...this.#byAddress.values()].filter((each) => this.#isActive(each)).map(({ spec }) => spec)
   }
 
-  /**
-   * Adds a step that waits for the next signal. If it is cancelled, no further one follows. The handler runs in the
-   * async context of `set`, and so in the same `ctx.race` branch or `ctx.nonCancellable` as the code that has set it.
-   */
-  #wait(registration: Registration): void {
-    const { name, promise } = this.#target.addStep(registration.spec, [])
-    registration.step = name
-    promise.then(
-      (received) => this.#call(registration, received as Received),
-      () => {},
+  /** Returns a function that removes the handler. */
+  set(given: HandlerSpec, callbacks: Callbacks): () => void {
+    const scope = this.#target.scopes.current
+    const spec: HandlerSpec = { ...given, ...(scope.isNonCancellable && { isNonCancellable: true }) }
+    const address = addressOfWait(spec)
+    const registration = { ...callbacks, spec, scope, context: new AsyncResource('holdfast') }
+    this.#byAddress.set(address, registration)
+    return () =>
+      this.#target.guard(labelOf(spec), () => {
+        if (this.#byAddress.get(address) === registration) this.#byAddress.delete(address)
+      })
+  }
+
+  isActiveFor(wait: HandlerSpec): boolean {
+    const registration = this.#byAddress.get(addressOfWait(wait))
+    return registration !== undefined && this.#isActive(registration)
+  }
+
+  hasHandlerFor(message: Message): boolean {
+    return this.#byAddress.has(addressOf(message))
+  }
+
+  /** Calls the validator of an update, if there is one. Returns whether it has refused the update. */
+  maybeRefuse(message: Message, data: unknown): boolean {
+    const { validator, context } = this.#byAddress.get(addressOf(message))!
+    if (validator === undefined) return false
+    this.isValidating = true
+    try {
+      const returned = context.runInAsyncScope(() => validator(cloneRunValue(data)))
+      expectSynchronous(`the validator of the update ${message.name}`, returned)
+      // A validator that is written as a predicate would otherwise let everything through.
+      if (returned === false) throw new RejectedError('REFUSED', `the validator of ${message.name} returned false`)
+      return false
+    } catch (error) {
+      this.refuse(message, error)
+      return true
+    } finally {
+      this.isValidating = false
+    }
+  }
+
+  /** Answers an update with an error. */
+  refuse({ name, step, update }: Message, error: unknown): void {
+    this.#target.addRejection(step)
+    this.#target.addAnswer({ update: update!, outcome: this.#encodeError(name, error) })
+  }
+
+  /** Calls the handler in a microtask, so that its stack is the same in a live turn as in a replayed one. */
+  deliver(message: Message, data: unknown): void {
+    const registration = this.#byAddress.get(addressOf(message))!
+    registration.context.runInAsyncScope(
+      () => void Promise.resolve().then(() => this.#call(registration, message, data)),
     )
   }
 
-  #stopWaiting({ step }: Registration): void {
-    if (this.#target.isOpen(step)) this.#target.closeWait({ name: step, status: 'cancelled' })
+  #isActive({ scope }: Registration): boolean {
+    return lostBranchOf(scope) === undefined && (scope.isNonCancellable || !this.areCancelled)
   }
 
-  async #call(registration: Registration, { value, update }: Received): Promise<void> {
+  async #call({ handler, spec }: Registration, message: Message, data: unknown): Promise<void> {
     const target = this.#target
-    const { handler, spec, step } = registration
-    const guard = (action: () => void) => target.guard(labelOf(registration), action)
-    guard(() => this.#wait(registration))
+    const { name, step, update } = message
+    const guard = (action: () => void) => target.guard(labelOf(spec), action)
     this.running++
-    let outcome: Uint8Array | undefined
     try {
-      const returned = handler(value)
+      const returned = handler(data)
       // Await only a promise, so that a synchronous handler counts as finished before any code that it has woken runs.
       const reply = returned instanceof Promise ? await returned : returned
-      if (update !== undefined) outcome = this.#encodeReply(spec.target, reply)
+      // The guard also notices a signal's handler that has awaited something other than a step.
+      guard(() => {
+        if (update !== undefined) target.addAnswer({ update, outcome: this.#encodeReply(name, reply) })
+      })
     } catch (error) {
-      if (update !== undefined) guard(() => target.addRejection(step))
-      if (update !== undefined) outcome = this.#encodeError(spec.target, error)
-      else if (!isCancellation(error)) target.onHandlerError(error)
+      if (update !== undefined && target.isRefusal(step, error)) guard(() => this.refuse(message, error))
+      else if (!isCancellation(error)) target.onHandlerError(error, message)
     }
     this.running--
-    // The guard also notices a signal's handler that has awaited something other than a step.
-    guard(() => {
-      if (update !== undefined && outcome !== undefined) target.addAnswer({ update, outcome })
-    })
   }
 
   #encodeReply(name: string, reply: unknown): Uint8Array {
@@ -138,6 +188,10 @@ function encodeAnswer(outcome: Outcome): Uint8Array {
   return encodeRunValue('the answer', outcome, ANSWER_BYTES_MAX)
 }
 
-function labelOf({ spec }: Registration): string {
-  return `${spec.isUpdate ? 'onUpdate' : 'onSignal'}('${spec.target}')`
+function addressOf({ name, update }: Message): string {
+  return addressKey({ name, isUpdate: update !== undefined })
+}
+
+function labelOf({ isUpdate, target }: HandlerSpec): string {
+  return `${isUpdate ? 'onUpdate' : 'onSignal'}('${target}')`
 }

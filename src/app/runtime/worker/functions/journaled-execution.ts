@@ -29,7 +29,8 @@ import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { isCancellation } from './handlers.js'
-import { repairOf, replayTurns, verifyEnding } from './replay.js'
+import { mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
+import type { DeliveredOutcome } from './step-causes.js'
 
 /** A report takes no further turn once its turns have this size. */
 const TURNS_BYTES_TARGET = 64 * 1024
@@ -69,6 +70,8 @@ export interface JobLink {
 export class JournaledExecution {
   /** The length that the journal has once all turns of the execution are committed. */
   entries = 0
+  /** The execution has taken a turn that must not count. Call `rebuild` once the turns before it are committed. */
+  isSpoiled = false
   readonly #ports: AppPorts
   readonly #call: { -readonly [Name in keyof FunctionCall]: FunctionCall[Name] }
   readonly #journal: JournalId
@@ -76,6 +79,8 @@ export class JournaledExecution {
   #execution: Execution
   #link: JobLink | null = null
   #isInputLoaded = false
+  /** The last update whose turn has failed, and why. It is refused when it is delivered again. */
+  #failedUpdate: { readonly id: string; readonly error: unknown } | null = null
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
 
@@ -120,8 +125,7 @@ export class JournaledExecution {
    * @throws HoldfastError if the journal cannot be read.
    */
   async catchUp(entries: number): Promise<void> {
-    if (!this.#isInputLoaded && isLargeValue(this.#call.input)) this.#call.input = await this.#load(this.#call.input)
-    this.#isInputLoaded = true
+    if (!this.#isInputLoaded) await this.#loadInput()
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
     // A *withdrawal* is a journal entry that takes earlier turns back, for a restart or a retry. This execution may
@@ -133,6 +137,19 @@ export class JournaledExecution {
     const turns = validTurns(missed).map(([, turn]) => turn)
     await this.#runUserCode(() => replayTurns(this.#execution, turns, this.#pause))
     this.entries = entries
+    if (mayReplayOtherwise(this.#execution)) await this.rebuild()
+  }
+
+  /**
+   * Replaces the execution with one that has replayed the whole journal. All turns must be committed.
+   *
+   * @throws HoldfastError if the journal cannot be read.
+   */
+  async rebuild(): Promise<void> {
+    const turns = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+    const execution = await this.#runUserCode(() => replay(this.#call, turns, this.#pause))
+    if (execution !== undefined) this.#execution = this.#watched(execution)
+    this.isSpoiled = false
   }
 
   /**
@@ -143,6 +160,12 @@ export class JournaledExecution {
    */
   async takeTurns(deliveries: readonly Delivery[], nowMs: () => number): Promise<TurnReport[]> {
     const execution = this.#execution
+    // A new handler may take a signal that came before these outcomes, so the run must order them again.
+    const listenerUpdate = execution.maybeUpdateListeners()
+    if (listenerUpdate !== null) {
+      this.entries++
+      return [{ at: nowMs(), ...listenerUpdate }]
+    }
     const reports: TurnReport[] = []
     const taken: JournalTurn[] = []
     let bytes = 0
@@ -165,7 +188,11 @@ export class JournaledExecution {
       // Second, the value may be only a reference to a *large value*, which is stored outside the journal. The function
       // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
-      const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
+      const actions = await this.#runUserCode(() =>
+        execution.takeTurn(nowMs(), loaded && this.#annotated(loaded, delivery)),
+      )
+      if (execution.fault !== null && delivery?.update !== undefined) this.#maybeBlameUpdate(delivery.update)
+      if (this.isSpoiled) break
       if (actions === undefined || execution.fault !== null) break
       const at = execution.nowMs
       // In development, the function's ending counts only if a replay of all its turns ends in the same way.
@@ -217,6 +244,32 @@ export class JournaledExecution {
     return this.#execution.fault === null ? (values ?? []) : []
   }
 
+  #annotated(outcome: JournalOutcome, delivery: Delivery): DeliveredOutcome {
+    if (delivery?.entry !== undefined) return { ...outcome, isRedelivery: true }
+    const failed = this.#failedUpdate
+    return failed !== null && failed.id === outcome.update ? { ...outcome, failedWith: failed } : outcome
+  }
+
+  /**
+   * Lets a fault in the turn that has delivered an update fail only that update (decision 0184). The turn is not committed
+   * and has had no effects, except on variables, so an execution that has never seen it can go on.
+   */
+  #maybeBlameUpdate(id: string): void {
+    const { error, uncaughtStep } = this.#execution.fault!
+    if (uncaughtStep !== undefined || this.#failedUpdate?.id === id) return
+    this.#failedUpdate = { id, error }
+    this.#execution.fault = null
+    this.isSpoiled = true
+  }
+
+  async #loadInput(): Promise<void> {
+    const { input, inputOrigin } = this.#call
+    const [sent] = inputOrigin?.sent ?? []
+    if (isLargeValue(input)) this.#call.input = await this.#load(input)
+    if (isLargeValue(sent)) this.#call.inputOrigin = { ...inputOrigin!, sent: [await this.#load(sent)] }
+    this.#isInputLoaded = true
+  }
+
   async #loadOutcome(outcome: JournalOutcome): Promise<JournalOutcome> {
     const reference = outcome.value as LargeValue
     const bytes = Math.ceil(reference.$largeValue.bytes / LARGE_VALUE_DISCOUNT)
@@ -252,7 +305,10 @@ export class JournaledExecution {
   }
 
   #newExecution(): Execution {
-    const execution = new Execution(this.#call)
+    return this.#watched(new Execution(this.#call))
+  }
+
+  #watched(execution: Execution): Execution {
     execution.onFault = (fault) => this.#onFault(fault)
     return execution
   }

@@ -3,6 +3,7 @@ import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graphs
 import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/steps/function-steps.js'
+import { type CallStack, sharesFunction } from './call-stack.js'
 import type { Branch, Scope } from './scopes.js'
 import type { StepPromise } from './step-promise.js'
 
@@ -21,6 +22,8 @@ export interface OpenStep {
   body: TaskDefinition | undefined
   /** The step has lost a race, and its outcome is yet to come. */
   isCancelled: boolean
+  /** Where the function has asked for the step. It is noted only while a patch is pending. */
+  readonly stack: CallStack | undefined
 }
 
 /**
@@ -33,7 +36,7 @@ export interface OpenStep {
  */
 export class OpenSteps {
   readonly #byName = new Map<string, OpenStep>()
-  /** The open wait or handler for each *address*, which identifies the signals that a step takes. */
+  /** The open wait for each *address*, which identifies the signals that a step takes. */
   readonly #listeners = new Map<string, OpenStep>()
   /** For each address, the last step that has received a signal. */
   readonly #lastReceivers = new Map<string, OpenStep>()
@@ -54,8 +57,7 @@ export class OpenSteps {
 
   /** Whether a return must not end the run yet, because a step is non-cancellable, or its cancellation is under way. */
   get hasCleanup(): boolean {
-    for (const { spec, isCancelled } of this.#byName.values())
-      if (spec.type !== 'handler' && (isCancelled || spec.isNonCancellable)) return true
+    for (const { spec, isCancelled } of this.#byName.values()) if (isCancelled || spec.isNonCancellable) return true
     return false
   }
 
@@ -63,10 +65,9 @@ export class OpenSteps {
     return this.#byName.get(name)
   }
 
-  /** Whether a branch has open steps, such as those of its cleanup. A handler only listens, and does not count. */
+  /** Whether a branch has open steps, such as those of its cleanup. */
   hasStepsIn(branch: Branch): boolean {
-    for (const { spec, scope } of this.#byName.values())
-      if (spec.type !== 'handler' && scope.enclosing.includes(branch)) return true
+    for (const { scope } of this.#byName.values()) if (scope.enclosing.includes(branch)) return true
     return false
   }
 
@@ -76,8 +77,18 @@ export class OpenSteps {
     return this.#unseen.map(({ name }) => name)
   }
 
+  /** Returns the names of the steps that one of the functions at a place has asked for, and may still be waiting for. */
+  askedAround(place: CallStack): string[] {
+    return [...this.#byName.values()]
+      .filter(({ stack, isCancelled }) => !isCancelled && stack !== undefined && sharesFunction(stack, place))
+      .map(({ name }) => name)
+  }
+
   add(step: OpenStep): void {
-    if (takesSignals(step) && !step.isCancelled) this.#listen(step)
+    if (takesSignals(step) && !step.isCancelled) {
+      this.expectNoWaitFor(step.spec)
+      this.#listeners.set(addressOfWait(step.spec), step)
+    }
     this.#byName.set(step.name, step)
     for (const { steps } of step.scope.branches) steps.add(step.name)
   }
@@ -142,18 +153,16 @@ export class OpenSteps {
   }
 
   /**
-   * Registers the only listener for an address. A second wait is refused. It must not just share the first, as this
+   * Refuses a second wait, or a handler, for a signal that has an open wait. A wait must not just share the first, as this
    * case shows: a loop races a new wait against a timer each time. A signal that came between two races would go to the
    * old wait, and never be seen.
    */
-  #listen(step: OpenStep): void {
-    const address = addressOfWait(step.spec)
+  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>): void {
+    const address = addressOfWait(spec)
     const earlier = this.#listeners.get(address)
     const lastReceiver = this.#lastReceivers.get(address)
-    if (earlier?.spec.type === 'handler') throw invalid('this signal has a handler; remove that, or use ctx.condition')
     if (earlier !== undefined) throw invalid(`an earlier wait for this signal is still open; ${RACE_ADVICE}`)
     if (lastReceiver?.promise.isIgnored) throw invalid(ignoredSignal(lastReceiver))
-    this.#listeners.set(address, step)
   }
 }
 

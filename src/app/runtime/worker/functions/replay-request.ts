@@ -30,12 +30,18 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
   } catch (error) {
     journaled.execution.fault ??= { type: 'threw', error }
   }
-  const { fault, oldPatches } = journaled.execution
+  const { fault, patches, handlers, listeners } = journaled.execution
   if (fault !== null) {
     const error = fault.type === 'threw' ? messageOf(fault.error) : (fault.error as Error).message
     return { type: 'diverged', error: error.toWellFormed(), failure: describeFailure(fault.error) }
   }
   const published = await journaled.readPublished()
   const bytes = published.reduce((sum, value) => sum + value.bytes, 0)
-  return { type: 'replayed', oldPatches: [...oldPatches], published: bytes <= PUBLISHED_MAX.bytes ? published : [] }
+  listeners.setOpen(start.listeners)
+  return {
+    type: 'replayed',
+    oldPatches: patches.old,
+    published: bytes <= PUBLISHED_MAX.bytes ? published : [],
+    hasNewHandler: listeners.differenceTo(handlers.active).missing.length > 0,
+  }
 }

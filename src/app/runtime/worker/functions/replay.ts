@@ -12,6 +12,7 @@ import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
 import type { Ending } from '../../../model/workflow/state/run.js'
 import { divergence } from './divergence.js'
 import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
+import { messageNameOf } from './listeners.js'
 
 /** A long replay lets the event loop run after this many turns. Otherwise its host would miss pings. */
 const TURNS_PER_SLICE = 200
@@ -20,6 +21,11 @@ const TURNS_PER_SLICE = 200
  * pass. It stops after this many replays, or about this many turns in total.
  */
 const VERIFICATION_MAX = { replays: 16, turns: 256 }
+/**
+ * Each refused update that the code would now accept costs one more replay. After this many, all the refusals of its
+ * name are skipped at once.
+ */
+const OUTDATED_REFUSALS_MAX = 32
 
 /** Lets the event loop run. */
 export type Pause = () => Promise<void>
@@ -35,21 +41,61 @@ export async function replayTurns(execution: Execution, turns: readonly JournalT
   }
 }
 
+/**
+ * Replays a whole journal in a new execution.
+ *
+ * A change may have been deployed without `ctx.patched`, and guarded only after the first runs had diverged. The runs
+ * that took the new path in between have no mark for it. So if a replay diverges, it is tried with such patches applied.
+ */
 export async function replay(call: FunctionCall, turns: readonly JournalTurn[], pause: Pause): Promise<Execution> {
-  const execution = new Execution(call)
-  await replayTurns(execution, turns, pause)
+  const execution = await replaySkippingRefusals(call, { turns, unmarkedPatches: [] }, pause)
+  if (!mayReplayOtherwise(execution)) return execution
+  const { pending } = execution.patches
+  for (const unmarkedPatches of [...pending.map((name) => [name]), ...(pending.length > 1 ? [pending] : [])]) {
+    const trial = await replaySkippingRefusals(call, { turns, unmarkedPatches }, pause)
+    if (trial.fault === null) return trial
+  }
   return execution
+}
+
+/** Whether `replay` might succeed where `replayTurns` has left this execution with a fault. */
+export function mayReplayOtherwise({ fault, patches }: Execution): boolean {
+  return fault?.outdatedRefusal !== undefined || (fault?.type === 'diverged' && patches.pending.length > 0)
+}
+
+/**
+ * The handler of a refused update is called again, because it may have changed variables before it threw. If the code now
+ * accepts that update, the execution has applied what it must not. So the replay starts over, and skips it (decision
+ * 0184).
+ */
+async function replaySkippingRefusals(
+  call: FunctionCall,
+  { turns, unmarkedPatches }: { turns: readonly JournalTurn[]; unmarkedPatches: readonly string[] },
+  pause: Pause,
+): Promise<Execution> {
+  const skipped = new Set<string>()
+  for (;;) {
+    const execution = new Execution(call, { skippedUpdates: skipped, unmarkedPatches })
+    await replayTurns(execution, turns, pause)
+    const step = execution.fault?.outdatedRefusal
+    if (step === undefined) return execution
+    skipped.add(step)
+    if (skipped.size >= OUTDATED_REFUSALS_MAX)
+      for (const each of turns.flatMap(({ rejects = [] }) => rejects))
+        if (messageNameOf(each) === messageNameOf(step)) skipped.add(each)
+    await pause()
+  }
 }
 
 /** Returns the fault with which the code fails to replay a journal, or null if it can continue the run. */
 export async function replayJournal(
   code: Pick<FunctionCall, 'handler' | 'schemas' | 'logger' | 'loadOutcome'>,
-  { workflow, id, input, turns }: Journal,
+  { workflow, id, input, inputOrigin, turns }: Journal,
   pause: Pause,
 ): Promise<Fault | null> {
   // The run's `onFailure` matters only for a turn that has ended with a failure.
   const failsOnUncaught = turns.some(({ ending }) => ending === 'failed')
-  const execution = await replay({ ...code, workflow, runId: id, input, failsOnUncaught }, turns, pause)
+  const execution = await replay({ ...code, workflow, runId: id, input, inputOrigin, failsOnUncaught }, turns, pause)
   return execution.fault
 }
 

@@ -3,7 +3,12 @@ import type { ReadyOutcome } from '../../../model/workflow/jobs/function-protoco
 import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/state/digest.js'
 import { type Reaction, shareOneJoin } from './step-promise.js'
 
-export type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
+export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'encoded'> {
+  /** A restart delivers this outcome for the second time. */
+  readonly isRedelivery?: true
+  /** This update has made an earlier execution fail, and is to be refused with that error. */
+  readonly failedWith?: { readonly error: unknown }
+}
 
 /**
  * Derives the causes of the steps of one execution of a workflow function (decision 0147). A *cause* is a hash that

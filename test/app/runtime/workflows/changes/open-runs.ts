@@ -1,0 +1,54 @@
+/**
+ * The code of the runs in open-runs.json. That file has the rows of their shard, as Holdfast 0.4.0 (e282fae8) stored them
+ * after `leaveOpen`. It must never be written again by a later release.
+ */
+import { z } from 'zod'
+import { type App, RejectedError, workflow } from '../../../../../src/app/index.js'
+
+const cents = z.number().transform((dollars) => 100 * dollars)
+const schemas = {
+  input: z.object({ rate: z.string().transform(Number), rounds: z.number() }),
+  signals: { tip: cents, count: z.string().transform(Number), pause: z.void(), tick: z.void(), end: z.void() },
+  updates: { seats: { input: z.number() } },
+}
+
+/** The changed code accepts more seats, has lost a bug, and has gained a handler and a default. */
+export function planOf({ isChanged }: { isChanged: boolean }) {
+  const input = isChanged ? schemas.input.extend({ extra: z.number().default(3) }) : schemas.input
+  return workflow('plan', { shards: 1, ...schemas, input }, async (ctx, order) => {
+    if (order.rounds > 0) return ctx.continueAsNew({ ...order, rounds: order.rounds - 1 })
+    const state = { seats: 1, refusals: 0, tips: 0, count: 0, fees: 0, isPaused: false }
+    if (isChanged) ctx.onSignal('pause', () => (state.isPaused = true))
+    const remove = ctx.onSignal('tip', (tip) => (state.tips += tip))
+    ctx.onUpdate('seats', (seats) => {
+      if (seats < 0) state.refusals++
+      if (seats < 0 || seats > (isChanged ? 50 : 10)) throw new RejectedError('INVALID')
+      if (seats === 7 && !isChanged) throw new TypeError('a bug')
+      state.seats = seats
+    })
+    await ctx.race(
+      () => new Promise(() => ctx.onSignal('count', (count) => (state.count += count))),
+      () => ctx.waitForSignal('tick'),
+    )
+    remove()
+    // The listeners before it have used up the first names.
+    state.tips += await ctx.waitForSignal('tip')
+    ctx.onSignal('tip', (tip) => (state.tips += tip))
+    if (ctx.patched('fee')) state.fees = await ctx.step('fee', () => 5)
+    await ctx.waitForSignal('end')
+    return { ...order, ...state }
+  })
+}
+
+export async function leaveOpen(app: App): Promise<void> {
+  for (const rounds of [0, 1]) {
+    const run = await app.start('plan', { rate: '2', rounds }, { id: `round-${rounds}` })
+    await run.signal('tip', 1)
+    await run.signal('count', '4')
+    for (const seats of [5, 20, -1, 7]) await run.update('seats', seats).catch(() => {})
+    await run.signal('tick')
+    await run.signal('tip', 2)
+    await run.signal('tip', 3)
+    await run.signal('pause')
+  }
+}

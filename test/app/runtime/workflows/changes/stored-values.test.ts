@@ -1,0 +1,67 @@
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { parseStored } from '../../../../../src/app/runtime/worker/functions/received-values.js'
+
+const AT = Date.UTC(2020, 0, 1)
+const cents = z.number().transform((dollars) => 100 * dollars)
+const count = z.string().transform(Number)
+const seats = z.number().default(1)
+const random = z.number().default(() => Math.random())
+
+describe('what a caller has sent', () => {
+  const parse = (schema: z.ZodType | undefined, sent: unknown, stored: unknown) =>
+    parseStored('it', schema, stored, { at: AT, sent: [sent] })
+
+  it.each<[string, z.ZodType | undefined, sent: unknown, stored: unknown, expected: unknown]>([
+    ['gets a new default', z.object({ a: cents, seats }), { a: 2 }, { a: 200 }, { a: 200, seats: 1 }],
+    ['gets a new transform', z.object({ a: cents }), { a: 2 }, { a: 2 }, { a: 200 }],
+    ['gets a field that the old schema has stripped', z.object({ seats }), { seats: 5 }, {}, { seats: 5 }],
+    ['keeps its old default', z.object({ seats }), {}, { seats: 3 }, { seats: 3 }],
+    ['loses a default that is invalid now', z.object({ a: z.enum(['y']).default('y') }), {}, { a: 'x' }, { a: 'y' }],
+    ['keeps its random default', z.object({ a: random, seats }), {}, { a: 0.5 }, { a: 0.5, seats: 1 }],
+    ['keeps the time that a transform has read', z.string().transform((a) => a + Date.now()), 'a', 'a7', 'a7'],
+    ['is checked at the time when it came', z.number().refine((ms) => ms > Date.now()), AT + 1, AT + 1, AT + 1],
+    ['is not transformed without a schema', undefined, '2', 2, '2'],
+  ])('%s', (_, schema, sent, stored, expected) => {
+    expect(parse(schema, sent, stored)).toEqual(expected)
+  })
+
+  it.each<[string, z.ZodType, RegExp]>([
+    ['lacks a required field', z.object({ a: z.number() }), /it is invalid: a:/],
+    ['would get a random default', z.object({ a: random }), /it.a was not stored/],
+  ])('fails if it %s', (_, schema, expected) => {
+    expect(() => parse(schema, {}, {})).toThrow(expected)
+  })
+})
+
+describe('a parsed value, such as the input of continueAsNew,', () => {
+  const parse = (schema: z.ZodType, value: unknown, example?: unknown) =>
+    parseStored('it', schema, value, { at: AT, isParsed: true, ...(example !== undefined && { example: [example] }) })
+  const limited = z.number().max(9).pipe(cents)
+  const renaming = z.object({ a: z.number(), seats }).transform(({ a, ...rest }) => ({ b: a, ...rest }))
+
+  it.each<[string, z.ZodType, value: object, example: unknown]>([
+    ['no transform', z.object({ a: z.number(), seats }), { a: 2 }, undefined],
+    ['a transform within a type', z.object({ a: cents, seats }), { a: 200 }, undefined],
+    ['a transform to another type', z.object({ a: count, seats }), { a: 2 }, { a: '7' }],
+    ['a transform whose result it rejects', z.object({ a: limited, seats }), { a: 200 }, { a: 7 }],
+    ['a transform of each item', z.object({ a: z.array(count), seats }), { a: [1, 2] }, { a: ['7'] }],
+    ['a transform that renames', renaming, { b: 2 }, { a: 7 }],
+  ])('gets the defaults of a schema with %s, and keeps its fields', (_, schema, value, example) => {
+    expect(parse(schema, value, example)).toEqual({ ...value, seats: 1 })
+  })
+
+  it.each<[string, z.ZodType, value: object, example: unknown]>([
+    ['an invalid field', z.object({ b: z.number() }), { b: 'x' }, undefined],
+    ['a missing field', z.object({ b: z.number(), seats }), {}, undefined],
+    ['an invalid field beside a transform', z.object({ a: count, b: z.number() }), { a: 2, b: 'x' }, { a: '7', b: 1 }],
+    ['a missing field beside a transform', z.object({ a: count, b: z.number() }), { a: 2 }, { a: '7' }],
+    ['a field of another type than its transform returns', z.object({ b: count }), { b: true }, { b: '7' }],
+  ])('fails with %s', (_, schema, value, example) => {
+    expect(() => parse(schema, value, example)).toThrow(/it is invalid: b:/)
+  })
+
+  it('stays as it is if nothing shows what its schema transforms', () => {
+    expect(parse(z.object({ a: count }), { a: 2 })).toEqual({ a: 2 })
+  })
+})
