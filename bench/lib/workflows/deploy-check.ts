@@ -25,8 +25,9 @@ export async function measureDeployCheck(
   const first = await startHost(db, scope, { name: APP, module: 'subscriptions' })
   await forEachConcurrently(count, async (customer) => {
     const run = await first.app.start('subscription', customer)
-    for await (const months of run.watch('months')) if (months === 3) return
+    while ((await run.query('months')) !== 3) await sleep(500)
   })
+  process.stderr.write(`${count} runs are open\n`)
   first.child.kill('SIGKILL')
   await once(first.child, 'exit')
 
@@ -43,6 +44,7 @@ export async function measureDeployCheck(
     const { checked, diverged, unlisted = 0 } = await replayOpenRuns({ db, app: APP, clock: realClock }, renamed, 'all')
     return [checked, diverged.length + unlisted]
   })
+  process.stderr.write(`${beforeDeploy[0]} runs were replayed before the deploy\n`)
   const second = await startHost(db, scope, { name: APP, module: 'subscriptions-renamed' })
   const inBackground = await measure(second.pid, async () => {
     const { running, stuck, diverged } = await onceChecked(() =>
