@@ -1,8 +1,8 @@
 breaks: after sync, a list shows the page's own commands
 standsFor: an optimistic row that flips back
 killedBy:
-  simulation: realtime
-  seed: 1
+  test: test/app/http/socket/growing-lists
+  title: resolves once the page's lists show its own command
 edits:
   - file: src/app/runtime/host/lists/watched-list.ts
     text: |-
