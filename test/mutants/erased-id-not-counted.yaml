@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/restored-keys/table
   title: one id and input after its retention, and that of 0 other runs
 edits:
-  - file: src/app/runtime/drivers/runs/erase-run.ts
+  - file: src/app/runtime/owner/erasure/erased-ids.ts
     text: |-
       generation === counts.generation
     replacement: |-

@@ -15,7 +15,8 @@
  * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
  * | `[S, ['retention'], ms, hashedId, null]` | null: this tombstone will expire |
  * | `[S, ['tombstones'], hashedId, ms]` | null: a log whose last commit had this time was erased before its retention |
- * | `[S, ['erasedRuns'], hashedId]` | null: a run with this id was erased since `frozenRuns` was set |
+ * | `[S, ['erasedRuns'], hashedId, ms]` | null: a run whose last commit had this time was erased since `frozenRuns` was set |
+ * | `[S, ['erasedRuns'], hashedId]` | null: the same for a run that did not have its count from `frozenRuns` |
  * | `[S, ['erasedRuns'], hashedId, generation, count]` | null: the same for an entity with this latest incarnation |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |

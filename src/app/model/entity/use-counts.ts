@@ -11,7 +11,7 @@
 import { hash, type UseCounts } from './rows.js'
 
 /** A shard's record holds such a list, and is rewritten by every batch. */
-const RECENT_MAX = 32
+export const RECENT_MAX = 32
 /** A hash of 16 bits cannot identify the person whose data was erased. */
 const HASH_MASK = 0xffff
 

@@ -4,8 +4,7 @@
  * A run has a *log* of commits and snapshots, like any entity. It may also have a *journal* (the recorded progress of
  * its function), rows of streamed output, idempotency records, and large values that are stored apart in a bucket.
  */
-import { keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
-import { withUse } from '../../../model/entity/use-counts.js'
+import { keys, type RowKey } from '../../../model/entity/rows.js'
 import { journalKeys } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
 import type { RunEntityState } from '../../../model/workflow/state/run.js'
@@ -14,7 +13,7 @@ import { readTail } from '../../base/log.js'
 import type { DeleteRunRequest, Obstacle } from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import { type ErasureTrace, eraseEntity } from '../../owner/erasure/erase-entity.js'
-import { countErasedId } from '../../owner/erasure/erased-ids.js'
+import { countErasedRun } from '../../owner/erasure/erased-ids.js'
 import {
   deletesOf,
   eraseLog,
@@ -122,18 +121,8 @@ async function maybeErase(shard: Shard, loaded: Activation, trace: ErasureTrace)
     return false
   }
   if (lastOutputRow !== null) rows.push(lastOutputRow)
-  eraseEntity(activation, [...deletesOf(rows), ...countErasedRun(activation)], trace)
+  // Only a run whose id can be used again has a generation.
+  const counted = run?.generation === undefined ? [] : countErasedRun(activation, run.generation)
+  eraseEntity(activation, [...deletesOf(rows), ...counted], trace)
   return true
-}
-
-/** Makes sure that the next run with this one's id gets other keys. Returns the rows to write along with the erasure. */
-function countErasedRun(activation: Activation): RowWrite[] {
-  const generation = (activation.requireMachine().state as RunEntityState).run?.generation
-  const canIdBeReused = generation !== undefined
-  if (!canIdBeReused) return []
-  // A run from an earlier generation need not be counted, because the next run with its id gets other keys anyway.
-  // Retention erases only old runs, so it begins at most one generation per retention period.
-  return countErasedId(activation, (counts) =>
-    generation === counts.generation ? withUse(counts, activation.key.id) : counts,
-  )
 }

@@ -2,7 +2,7 @@
 
 import { keys, type RowWrite, suspensionRows } from '../../../model/entity/rows.js'
 import type { Activation } from '../activation.js'
-import { countErasedId } from './erased-ids.js'
+import { countErasedEntity } from './erased-ids.js'
 import { tombstoneRows } from './tombstones.js'
 
 /**
@@ -19,14 +19,13 @@ export type ErasureTrace = 'tombstone' | 'erasedAt'
  */
 export function eraseEntity(activation: Activation, rows: readonly RowWrite[], trace: ErasureTrace): void {
   const { shard, key, guard } = activation
-  const { timeMs, listing, revision, pending, definition, incarnations } = activation.requireMachine()
+  const { timeMs, listing, revision, pending, definition } = activation.requireMachine()
   const writes = [...rows]
   if (pending.wakeAt !== null)
     writes.push({ key: keys.index(key.shard, 'timers', pending.wakeAt, key.id), value: null })
   if (guard.quarantine !== null) writes.push(...suspensionRows(key, null))
   if (trace === 'tombstone') writes.push(...tombstoneRows(key, timeMs))
-  if (incarnations.latest !== undefined)
-    writes.push(...countErasedId(activation, (counts) => incarnations.addTo(counts)))
+  writes.push(...countErasedEntity(activation))
   shard.failures.onProgress(key.id, null)
 
   const stats = shard.commits.add(writes, listing && { id: key.id, before: listing, after: null })

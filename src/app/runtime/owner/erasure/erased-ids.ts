@@ -7,8 +7,8 @@
  *
  * After a restore from a backup, that would be wrong. The work that was done after the backup (the *lost history*) is
  * repeated, and must get the keys that it had. So for some days a restored shard keeps a *frozen* copy of the counts,
- * and writes a row for each id that it erases. A run whose id has no such row gets its count from the copy. An entity
- * always does, because its row names its last incarnation.
+ * and writes a row for each erasure. An id gets its count from the copy and its own rows, so it does not matter how many
+ * other ids the shard erases while it catches up.
  */
 import { laterOf, type PurgedLogs } from '../../../model/entity/incarnation.js'
 import {
@@ -19,7 +19,7 @@ import {
   type RowWrite,
   type UseCounts,
 } from '../../../model/entity/rows.js'
-import { NO_USES } from '../../../model/entity/use-counts.js'
+import { NO_USES, RECENT_MAX, withUse } from '../../../model/entity/use-counts.js'
 import { failureOf, type Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
 import type { ShardServices } from '../services.js'
@@ -29,12 +29,25 @@ import { withHashedId } from './tombstones.js'
 /** How long after a restore the copy is kept. Lost starts come again through webhooks, which are retried for three days. */
 const FROZEN_MS = 3 * 24 * 3_600_000
 
-/** What the rows say about an id since the freeze. Only an entity has an incarnation. */
+/** This many erased runs overflow any counts, so further rows of an id would change nothing. */
+const ROWS_READ_MAX = RECENT_MAX + 1
+
+/** What one row says about an erasure since the freeze. Its key has all of it. */
+type Erasure =
+  | { readonly kind: 'entity'; readonly latest: Incarnation }
+  /** A run of the frozen generation. The time of its last commit tells it from the other runs with its id. */
+  | { readonly kind: 'run'; readonly endedMs: number }
+  /** A run that had its count from the current counts. Holdfast 0.4 has written this row for every run. */
+  | { readonly kind: 'unfrozenRun' }
+
+/** The erasures of one id since the freeze. */
 interface SinceFreeze {
   /** False if the id has been erased in memory, but its earlier rows have not been read. */
-  readonly isComplete: boolean
-  readonly isErased: boolean
-  readonly latest?: Incarnation | undefined
+  isComplete: boolean
+  latest: Incarnation | undefined
+  /** It is a set, because a read may return an erasure that memory has already. */
+  readonly runsEndedMs: Set<number>
+  hasUnfrozenRun: boolean
 }
 
 /** An entity in memory has no entry until a call needs it. */
@@ -42,10 +55,13 @@ const sinceFreeze = new WeakMap<Activation, SinceFreeze>()
 
 /** Returns the counts that apply to a new run under the activation's id. */
 export function erasedIdsFor(activation: Activation): UseCounts {
-  const { shard } = activation
+  const { shard, key } = activation
   const frozen = frozenCountsOf(shard)
-  const isFrozenCopyCorrect = frozen !== undefined && sinceFreeze.get(activation)?.isErased === false
-  return isFrozenCopyCorrect ? frozen : currentCountsOf(shard)
+  const known = sinceFreeze.get(activation)
+  if (frozen === undefined || known === undefined || known.hasUnfrozenRun) return currentCountsOf(shard)
+  const counts = [...known.runsEndedMs].reduce((each) => withUse(each, key.id), frozen)
+  // If this id alone overflows the copy, the current counts have a later generation too, and the id stays with them.
+  return counts.generation === frozen.generation ? counts : currentCountsOf(shard)
 }
 
 /** Returns what the next incarnation under the activation's id follows. */
@@ -61,10 +77,10 @@ export function purgedLogsOf(activation: Activation): PurgedLogs {
 export function maybeReadErasedSinceFreeze(activation: Activation, respond: Respond, resume: () => void): boolean {
   const { shard, key } = activation
   if (frozenCountsOf(shard) === undefined || sinceFreeze.get(activation)?.isComplete) return false
-  shard.read(() => readSinceFreeze(shard, key.id), {
-    done: (stored) => {
-      // The id may have been erased during the read.
-      sinceFreeze.set(activation, merged(stored, sinceFreeze.get(activation)))
+  shard.read(() => readErasures(shard, key.id), {
+    done: (erasures) => {
+      const known = remember(activation, erasures)
+      known.isComplete = true
       resume()
     },
     failed: (error) => respond(failureOf(error)),
@@ -72,53 +88,100 @@ export function maybeReadErasedSinceFreeze(activation: Activation, respond: Resp
   return true
 }
 
+/** Counts the incarnations of an entity that is being erased. Returns the rows to write along with the erasure. */
+export function countErasedEntity(activation: Activation): RowWrite[] {
+  const { incarnations } = activation.requireMachine()
+  const { latest } = incarnations
+  if (latest === undefined) return []
+  const frozen = updateCounts(activation, (counts) => incarnations.addTo(counts))
+  // Each incarnation has a row of its own, because one that was restored from a backup must not hide a later one.
+  return frozen === undefined ? [] : [recordErasure(activation, { kind: 'entity', latest })]
+}
+
 /**
- * Counts the id of an entity that is being erased. Returns the rows to write along with the erasure.
- *
- * @param addUses - Returns the shard's counts with the uses of this id added.
+ * Makes sure that the next run with the id of one that is being erased gets other keys. `generation` is the one in which
+ * that run has started. Returns the rows to write along with the erasure.
  */
-export function countErasedId(activation: Activation, addUses: (counts: UseCounts) => UseCounts): RowWrite[] {
-  const { shard, key } = activation
-  const { timeMs, incarnations } = activation.requireMachine()
+export function countErasedRun(activation: Activation, generation: number): RowWrite[] {
+  // A run from an earlier generation need not be counted, because the next run with its id gets other keys anyway.
+  // Retention erases only old runs, so it begins at most one generation per retention period.
+  const frozen = updateCounts(activation, (counts) =>
+    generation === counts.generation ? withUse(counts, activation.key.id) : counts,
+  )
+  if (frozen === undefined || generation < frozen.generation) return []
+  if (generation > frozen.generation) return [recordErasure(activation, { kind: 'unfrozenRun' })]
+  return [recordErasure(activation, { kind: 'run', endedMs: activation.requireMachine().timeMs })]
+}
+
+/** Changes the current counts, which the first erasure after a restore freezes before that. Returns the frozen copy, if any. */
+function updateCounts(activation: Activation, addUses: (counts: UseCounts) => UseCounts): UseCounts | undefined {
+  const { shard } = activation
   const { summary } = shard.fence
   const before = currentCountsOf(shard)
-  if (frozenCountsOf(shard) === undefined && isRecentlyRestored(shard)) summary.frozenRuns = before
+  // While an expired copy still has rows, a new copy would take them for its own.
+  if (summary.frozenRuns === undefined && isRecentlyRestored(shard)) summary.frozenRuns = before
   summary.erasedRuns = addUses(before)
 
   const frozen = frozenCountsOf(shard)
   if (frozen === undefined) {
     sinceFreeze.delete(activation)
-    return []
+    return undefined
   }
-  const { latest } = incarnations
-  sinceFreeze.set(activation, merged({ isComplete: false, isErased: true, latest }, sinceFreeze.get(activation)))
   const endsGeneration =
     before.generation === frozen.generation && currentCountsOf(shard).generation > frozen.generation
-  if (endsGeneration) maybeWarnOfLostGeneration(shard, timeMs + shard.definition.retentionMs)
-  // Each incarnation has a row of its own, because one that was restored from a backup must not hide a later one.
-  const suffix = latest === undefined ? [] : [latest.generation, latest.count]
-  return [{ key: [...erasedIdKey(shard, key.id), ...suffix], value: NO_VALUE }]
+  const expiresAtMs = activation.requireMachine().timeMs + shard.definition.retentionMs
+  if (endsGeneration) maybeWarnOfLostGeneration(shard, expiresAtMs)
+  return frozen
 }
 
-async function readSinceFreeze(shard: ShardServices, id: string): Promise<SinceFreeze> {
-  const prefix = erasedIdKey(shard, id)
-  for await (const { key } of shard.host.ports.db.scan({ ...spanUnder(prefix), reverse: true, limit: 1 })) {
-    const [generation, count] = (key as RowKey).slice(prefix.length) as [] | [number, number]
-    const latest = generation === undefined || count === undefined ? undefined : { generation, count }
-    return { isComplete: true, isErased: true, latest }
+/** Notes an erasure in memory, and returns its row. */
+function recordErasure(activation: Activation, erasure: Erasure): RowWrite {
+  remember(activation, [erasure])
+  return { key: [...erasedIdKey(activation.shard, activation.key.id), ...keySuffixOf(erasure)], value: NO_VALUE }
+}
+
+function remember(activation: Activation, erasures: readonly Erasure[]): SinceFreeze {
+  const known: SinceFreeze = sinceFreeze.get(activation) ?? {
+    isComplete: false,
+    latest: undefined,
+    runsEndedMs: new Set(),
+    hasUnfrozenRun: false,
   }
-  return { isComplete: true, isErased: false }
+  for (const erasure of erasures) {
+    if (erasure.kind === 'entity') known.latest = laterOf(known.latest, erasure.latest)
+    else if (erasure.kind === 'run') known.runsEndedMs.add(erasure.endedMs)
+    else known.hasUnfrozenRun = true
+  }
+  sinceFreeze.set(activation, known)
+  return known
 }
 
-function merged(a: SinceFreeze, b: SinceFreeze = a): SinceFreeze {
-  const latest = laterOf(a.latest, b.latest)
-  return { isComplete: a.isComplete || b.isComplete, isErased: a.isErased || b.isErased, latest }
+/** Reads the latest erasures first. */
+async function readErasures(shard: ShardServices, id: string): Promise<Erasure[]> {
+  const prefix = erasedIdKey(shard, id)
+  const erasures: Erasure[] = []
+  for await (const { key } of shard.host.ports.db.scan({ ...spanUnder(prefix), reverse: true, limit: ROWS_READ_MAX }))
+    erasures.push(parseKeySuffix((key as RowKey).slice(prefix.length) as number[]))
+  return erasures
+}
+
+function keySuffixOf(erasure: Erasure): number[] {
+  if (erasure.kind === 'entity') return [erasure.latest.generation, erasure.latest.count]
+  return erasure.kind === 'run' ? [erasure.endedMs] : []
+}
+
+function parseKeySuffix([first, second]: readonly number[]): Erasure {
+  if (first === undefined) return { kind: 'unfrozenRun' }
+  if (second === undefined) return { kind: 'run', endedMs: first }
+  return { kind: 'entity', latest: { generation: first, count: second } }
 }
 
 /** Drops the frozen copy once its time is over. The counts go first, because they are wrong without their rows. */
 export async function maybeDropFrozenCounts(shard: CleanedShard): Promise<void> {
   const { commits, fence, key } = shard
-  if (fence.summary.frozenRuns === undefined || isRecentlyRestored(shard)) return
+  const { frozenRuns } = fence.summary
+  const isDue = frozenRuns === 'expired' || (frozenRuns !== undefined && !isRecentlyRestored(shard))
+  if (!isDue) return
   fence.summary.frozenRuns = 'expired'
   await commits.flushed()
   await eraseSpan(shard, spanUnder(keys.index(key, 'erasedRuns')))

@@ -41,6 +41,8 @@ const MANY = 40
 const payFn = fn('pay-fn', { shards }, (ctx, what: string) => provide(ctx.idempotencyKey, what[0]!))
 const brief = graph('brief', { shards, retention: '1s' }, (w, what: string) => what && w.run(charge, what))
 const list = task('list', () => (world.isRestored ? ['c', 'b', 'a', 'a'] : ['a', 'a', 'b']))
+/** Its runs last until they are deleted, and one without an input charges nothing. */
+const order = workflow('order', { shards }, async (ctx, what: string) => what && ctx.run(charge, what))
 const byRunId = workflow('by-run-id', { shards }, (ctx, what: string) =>
   ctx.step('charge', () => provide(ctx.runId, what)),
 )
@@ -146,6 +148,10 @@ const expireOthers =
     await Promise.all(upTo(count).map(() => app.invoke(brief, '')))
     await sleep(4_000)
   }
+
+const deleteOthers = inTurn(...upTo(MANY).map((n) => invokeAndDelete('order', '', `other-${n}`)))
+const deleteOrder: Phase = inTurn((app) => app.getRun(order, id).delete(), wait(100))
+const placeOrder = invoke('order', 'a')
 
 const openStall: Phase = (app) => app.entity(Stall, '1').open()
 const sell: Phase = inTurn((app) => app.entity(Stall, '1').sell(), wait(100))
@@ -366,10 +372,33 @@ export const REPEATED_STARTS: RestoreCase[] = [
   })),
   {
     title: 'a run in a shard from which many others have been deleted since',
-    modules: [workflow('flow', { shards }, async (ctx, what: string) => what && ctx.run(charge, what))],
-    lost: invoke('flow', 'a'),
-    after: inTurn(...upTo(MANY).map((n) => invokeAndDelete('flow', '', `other-${n}`)), invoke('flow', 'a')),
+    modules: [order],
+    lost: placeOrder,
+    after: inTurn(deleteOthers, placeOrder),
     charged: ['a'],
+  },
+  {
+    title: 'a run under the id of an erased one, if the restored cluster erases many others first',
+    modules: [order],
+    before: invoke('order', ''),
+    lost: inTurn(deleteOrder, placeOrder),
+    after: inTurn(deleteOthers, deleteOrder, placeOrder),
+    charged: ['a'],
+  },
+  {
+    title: 'a run under the id of one from an earlier generation, if the restored cluster erases many others first',
+    modules: [order],
+    before: inTurn(invoke('order', ''), deleteOthers),
+    lost: inTurn(deleteOrder, placeOrder),
+    after: inTurn(deleteOthers, deleteOrder, placeOrder),
+    charged: ['a'],
+  },
+  {
+    title: 'three lost runs with one id, if the restored cluster erases many others in between',
+    modules: [order],
+    lost: inTurn(placeOrder, deleteOrder, placeOrder, deleteOrder, placeOrder),
+    after: inTurn(placeOrder, deleteOrder, deleteOthers, placeOrder, deleteOrder, placeOrder),
+    charged: ['a', 'a', 'a'],
   },
 ]
 
@@ -412,6 +441,13 @@ export const DIFFERENT_STARTS: RestoreCase[] = [
     after: inTurn(...upTo(3).flatMap(() => [expireOthers(others), invoke('brief', 'a')])),
     charged: ['a', 'a', 'a'],
   })),
+  {
+    title: 'one id and input that are deleted after a restore more often than a generation counts',
+    modules: [order],
+    lost: wait(0),
+    after: inTurn(...upTo(MANY).flatMap(() => [placeOrder, deleteOrder])),
+    charged: upTo(MANY).map(() => 'a'),
+  },
   {
     title: 'one id and input after the run was deleted with its child',
     modules: [workflow('flow', { shards }, (ctx) => Promise.all([ctx.run(charge, 'a'), ctx.child(pay, 'b')]))],
