@@ -10,9 +10,10 @@ import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
 import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
+import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { hasDeployment, readAppRows } from './spec.js'
-import type { AppStatus } from './types.js'
+import type { AppStatus, DeployContext } from './types.js'
 
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
 const RUNNER_LISTED_MS = 10_000
@@ -128,7 +129,9 @@ async function plannedState(
   const crash = plan.crashes.find(({ hasRecovered, retryAt }) => !hasRecovered && nowMs < retryAt + CRASH_SHOWN_MS)
   if (crash !== undefined) {
     const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
-    const advice = adviceOnCrash(app, plan, await db.get<ReleaseRow>(deployKeys.release(app, crash.release)))
+    const advice =
+      (await adviceOnTaskProvider({ db, app }, spec, crash.release)) ??
+      adviceOnCrash(app, plan, await db.get<ReleaseRow>(deployKeys.release(app, crash.release)))
     return [
       'crashing',
       `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
@@ -141,6 +144,23 @@ async function plannedState(
   }
   if (ready.length > 0) return ['awake', plan.reason]
   return [plan.hosts.some(({ phase }) => phase === 'starting') ? 'starting' : 'asleep', plan.reason]
+}
+
+/**
+ * An earlier release is started for the tasks that only it has, and may no longer load after an upgrade of the runners.
+ * Its code cannot be fixed, and a rollback to it would stop the whole app. Returns null for any other release.
+ */
+async function adviceOnTaskProvider(
+  store: Pick<DeployContext, 'db' | 'app'>,
+  spec: AppSpec,
+  release: number,
+): Promise<string | null> {
+  if (release === spec.release) return null
+  const provided = taskProviders(await readManifests(store, spec.history)).get(release) ?? []
+  const needed = (await readRequiredTasks(store)).filter((id) => provided.includes(id))
+  if (needed.length === 0) return null
+  const problem = `open runs need ${needed.join(', ')}, which only that release has`
+  return `${problem}. If it keeps failing, export that code beside the new versions, and deploy again`
 }
 
 function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined): string {

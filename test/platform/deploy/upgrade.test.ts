@@ -5,7 +5,7 @@ import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
 import { EMPTY_PLAN, EMPTY_SPEC, type RunnerRow } from '../../../src/platform/deploy/rows.js'
 import { planRollback } from '../../../src/platform/runner/rollback.js'
-import { SETTINGS } from '../../sim/serverless/model.js'
+import { Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, withRunner } from '../../sim/serverless/platform.js'
 
 function program() {
@@ -42,4 +42,30 @@ it('does not roll a crashing release back to one of 0.3.0', () =>
       rolledBackTo: null,
       obstacle: expect.stringContaining('no longer supported'),
     })
+  }))
+
+it('says how to finish the runs whose task is only in a release that the upgraded runner cannot load', () =>
+  withRunner(async (platform) => {
+    const model = new Model(platform.cluster)
+    const [first, second] = [model.program(), model.program({ taskVersion: 2 })]
+    let isUpgraded = false
+    await platform.deploy({
+      ...first,
+      load(runtime) {
+        if (isUpgraded) throw new Error('expose needs authorize')
+        return first.load(runtime)
+      },
+    })
+    const run = await (await platform.addCaller()).start('approval')
+    await platform.deploy(second)
+    isUpgraded = true
+    await run.signal('go')
+    await platform.until('the old release crashes', async () => (await platform.status()).state === 'crashing')
+    const { reason } = await platform.status()
+    expect(reason).toMatch(/release 1 .*open runs need approve@1.*export/)
+    expect(reason).not.toContain('rollback')
+
+    const oldTask = appSdk.task('approve', { version: 1 }, () => 1)
+    await platform.deploy({ ...second, load: (runtime) => [...second.load(runtime), oldTask] })
+    expect(await run.result()).toBe(1)
   }))
