@@ -52,6 +52,7 @@ export interface MemberWalDeps {
  *
  * @throws FAILED_PRECONDITION if the WAL belongs to another directory or is newer than node.json. Files were probably mixed
  * up and the right ones may still exist, so the operator must decide.
+ * @throws FAILED_PRECONDITION if the last start was that of a release older than the previous one (decision 0212).
  * @throws FAILED_PRECONDITION if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
 export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; identity: NodeIdentity }> {
@@ -134,7 +135,7 @@ function unrecoverableRangeLoss({ recovered }: Wal, deps: MemberWalDeps): string
  * if the operator must decide.
  */
 function checkAgainstIdentity(
-  { directoryToken, incarnationCounter }: NodeRecord,
+  { directoryToken, incarnationCounter, rangeWatermark }: NodeRecord,
   deps: MemberWalDeps,
 ): string | HoldfastError | null {
   const { identity } = deps
@@ -143,6 +144,9 @@ function checkAgainstIdentity(
   if (directoryToken !== identity.token) {
     return mismatchError(deps, 'wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   }
+  // Since 0.4, every start stores a watermark in a node's first WAL.
+  const hasRejoined = identity.rejoins.length > 0
+  if (incarnationCounter > 0 && rangeWatermark === undefined && !hasRejoined) return skippedReleaseError(deps)
   if (incarnationCounter > last + 1) {
     return mismatchError(
       deps,
@@ -163,6 +167,14 @@ function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
     'FAILED_PRECONDITION',
     `the data directory ${dataDir} has inconsistent contents: ${problem}. Restore the original files` +
       (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
+  )
+}
+
+function skippedReleaseError({ dataDir }: MemberWalDeps): HoldfastError {
+  return new HoldfastError(
+    'FAILED_PRECONDITION',
+    `the data directory ${dataDir} was last used by Holdfast 0.3 or earlier, and an upgrade must not skip a release. ` +
+      'Its data is unchanged: upgrade all nodes and apps with Holdfast 0.4 first, as the changelog describes',
   )
 }
 

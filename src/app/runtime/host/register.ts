@@ -31,7 +31,8 @@ import { ensureSalt, withSalt } from './salt.js'
  * *backfills*, which are the fields that `holdfast dev` has added to stored states in place of a migration.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
- * or if its entities lack a state field that was added without a new version and a migration.
+ * if its entities lack a state field that was added without a new version and a migration, or if it is a workflow that
+ * the previous release of Holdfast has never hosted (decision 0212).
  */
 export async function registerEntityType(
   ports: Pick<AppPorts, 'db' | 'logger' | 'random'>,
@@ -57,6 +58,13 @@ export async function registerEntityType(
   if (stored.shards !== shards) {
     const advice = `set ${isConsumer(definition) ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+  }
+  // The version of a workflow's type is the format of its runs.
+  if (category === 'workflow' && entry !== undefined && stored.schemaVersion < schemaVersion) {
+    const problem = `the runs of ${type} of the app ${app} have format ${stored.schemaVersion}, which this release can neither read nor delete`
+    const advice =
+      'upgrade the app with Holdfast 0.4 first, as the changelog describes, or give the workflow another name'
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
   const isSameVersion = stored.schemaVersion === schemaVersion

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, graph, task, workflow } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
-import { keys } from '../../../../src/app/model/entity/rows.js'
+import { type EntityTypeRow, keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
@@ -49,6 +49,16 @@ describe.each([
       expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/nap\/open is stored in format/)
     }))
 })
+
+it('a host refuses a workflow that only 0.3.0 has hosted, and leaves its registration unchanged', () =>
+  withHost([nap], async ({ cluster: { db }, hosts, addHost }) => {
+    await hosts[0]!.close()
+    const key = keys.entityTypes('test', 'nap')
+    const row = { ...(await db.get<EntityTypeRow>(key))!, schemaVersion: 3 }
+    await db.put(key, row, { codec: 'msgpack' })
+    expect(await errorOf(addHost([nap]))).toMatch(/^FAILED_PRECONDITION.*nap .*format 3.*with Holdfast 0\.4 first/)
+    expect(await db.get(key)).toEqual(row)
+  }))
 
 describe('a function of the wrong kind', () => {
   const echo = task('echo', (_, value: unknown) => value)
