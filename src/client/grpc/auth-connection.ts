@@ -26,7 +26,7 @@ const CHECK_INTERVAL_MS = 250
 const AVOID_MS = 10_000
 
 /** What a client knows about the nodes from its other connections, which have keepalives. */
-export interface KnownNodes {
+interface KnownNodes {
   /** Responsive nodes come first. */
   readonly addresses: readonly string[]
   /** Whether this node has stopped responding, while another one responds. */

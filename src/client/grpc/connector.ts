@@ -165,7 +165,10 @@ class GrpcConnection implements PausableConnection {
       this.#isOpen = true
       this.#events.onOpen(frame.hello)
     } else if (this.#isOpen) this.#events.onAlive?.()
-    if (frame.pong === PROGRESS_PONG) this.#events.onProgress?.()
+    if (frame.pong === PROGRESS_PONG) {
+      this.#writeProgress.onSlowArrival()
+      this.#events.onProgress?.()
+    }
     if (frame.replies.length > 0 && !this.#isClosed) this.#events.onReplies(frame.replies)
   }
 

@@ -44,16 +44,27 @@ interface WriteQueue {
 export class WriteProgress {
   #previous: WriteQueue | null = null
   #pollsLeft = 0
+  #slowPollsLeft = 0
+
+  /**
+   * Call this when the peer reports that a frame is arriving slowly. A write that is smaller than the kernel's steps shows
+   * no progress of its own, so one that is blocked soon after such a report is taken for slow too.
+   */
+  onSlowArrival(): void {
+    this.#slowPollsLeft = WRITE_STEP_POLLS_MAX
+  }
 
   /** Call this once per keepalive interval. Returns whether a slow write is making progress. */
   poll(queue: WriteQueue | null): boolean {
     const previous = this.#previous
     this.#previous = queue
-    if (queue === null || queue.writeQueueSize === 0) this.#pollsLeft = 0
+    const isBlocked = queue !== null && queue.writeQueueSize > 0
+    if (!isBlocked) this.#pollsLeft = 0
     else if (queue.bytesWritten === previous?.bytesWritten && queue.writeQueueSize < previous.writeQueueSize)
       this.#pollsLeft = WRITE_STEP_POLLS_MAX
     this.#pollsLeft--
-    return this.#pollsLeft >= 0
+    this.#slowPollsLeft--
+    return this.#pollsLeft >= 0 || (isBlocked && this.#slowPollsLeft >= 0)
   }
 }
 

@@ -62,6 +62,13 @@ test.each([
   expect(polls.filter(Boolean)).toHaveLength(expectedPolls)
 })
 
+test('after the node has reported a slow frame, a blocked write counts as progress for four seconds', () => {
+  const progress = new WriteProgress()
+  progress.onSlowArrival()
+  const polls = Array.from({ length: 100 }, () => progress.poll({ bytesWritten: 900, writeQueueSize: 500 }))
+  expect(polls.filter(Boolean).length * PING_EVERY_MS).toBe(4_000)
+})
+
 test.each([
   ['no socket', undefined],
   ['no handle', { _handle: null }],
