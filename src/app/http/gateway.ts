@@ -63,7 +63,7 @@ export class HttpGateway {
     this.#service = new HttpService(deps, options)
     this.#origins = new OriginPolicy(options)
     this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps)
-    this.#keepAlive = new KeepAliveConnections(this.#server)
+    this.#keepAlive = new KeepAliveConnections(this.#server, deps.clock)
     this.sockets.precheck = (request) => rejectUnknownHost(request, options.publicOrigins ?? [])
     // This comes first, because it needs the server's own connection listener, which `withTls` replaces.
     this.sockets.attach(this.#server)

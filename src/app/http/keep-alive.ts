@@ -1,5 +1,6 @@
 import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Clock } from '../../common/base/ports.js'
 
 /** A client that has sent nothing for this long after a response is unlikely to have a request on its way. */
 export const QUIET_MS = 500
@@ -17,6 +18,7 @@ const IDLE_LIMITS = { timeoutMs: 620_000, connectionsMax: 1_000, surplusTimeoutM
  * last.
  */
 export class KeepAliveConnections {
+  readonly #clock: Clock
   readonly #limits: typeof IDLE_LIMITS
   readonly #responses = new Map<ServerResponse, Socket>()
   /** The connections that wait for another request, oldest first. */
@@ -27,7 +29,8 @@ export class KeepAliveConnections {
   readonly #drained = new WeakSet<Socket>()
   #isClosing = false
 
-  constructor(server: Server, limits = IDLE_LIMITS) {
+  constructor(server: Server, clock: Clock, limits = IDLE_LIMITS) {
+    this.#clock = clock
     this.#limits = limits
     server.keepAliveTimeout = limits.timeoutMs
     server.prependListener('request', ({ socket }, response) => this.#onRequest(socket, response))
@@ -45,7 +48,7 @@ export class KeepAliveConnections {
       for (const socket of this.#responses.values()) idle.delete(socket)
       for (const socket of idle) socket.destroySoon()
     }
-    setTimeout(closeIdle, QUIET_MS).unref()
+    this.#clock.setTimer(QUIET_MS, closeIdle)
   }
 
   /** Resolves when every connection that now carries a request has closed. */

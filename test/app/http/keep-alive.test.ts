@@ -4,14 +4,15 @@ import { connect, type Socket } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
 import { KeepAliveConnections } from '../../../src/app/http/keep-alive.js'
 import { listenOn } from '../../../src/app/http/server.js'
+import { realClock } from '../../../src/client/real-ports.js'
 import { parseAddress } from '../../../src/common/process/addresses.js'
 
-async function startServer(limits?: ConstructorParameters<typeof KeepAliveConnections>[1]) {
+async function startServer(limits?: ConstructorParameters<typeof KeepAliveConnections>[2]) {
   const held: ServerResponse[] = []
   const accepted: Socket[] = []
   const server = createServer(({ url }, response) => (url === '/held' ? held.push(response) : response.end()))
   server.on('connection', (socket) => accepted.push(socket))
-  const connections = new KeepAliveConnections(server, limits)
+  const connections = new KeepAliveConnections(server, realClock, limits)
   const address = parseAddress('address', await listenOn(server, { host: '127.0.0.1', port: 0 }, 'the server'))
   onTestFinished(() => server.close().closeAllConnections())
   return { connections, held, accepted, dial: () => connect(address) }
