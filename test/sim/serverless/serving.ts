@@ -17,7 +17,7 @@ const PAUSE_MS_MAX = 8_000
 /** Starts a fault of `victim`, which has a host, and returns the function that ends it. */
 type NetworkFault = (platform: Platform, victim: Machine) => () => unknown
 
-export const NETWORK_FAULTS = {
+const NETWORK_FAULTS = {
   'a machine loses power': (platform, victim) => {
     const heal = isolate(platform, victim, { includesNodes: true })
     victim.crash()

@@ -91,10 +91,11 @@ export async function lateCommit(platform: Platform, model: Model): Promise<void
 }
 
 async function lostHost(platform: Platform) {
-  const [child] = platform.children()
+  // A second host may still be booting.
+  const child = platform.children().find(({ host }) => host?.state === 'up')
   const host = child!.host!
   child!.ignoresPlan = true
-  platform.machines.find(({ children }) => children.size > 0)!.process.pause()
+  child!.machine.process.pause()
   host.pause()
   await platform.addMachine()
   await platform.until('the host counts as lost', () => platform.plans.get(APP)!.hosts.length === 0)
