@@ -20,6 +20,7 @@ const STATE_PER_COPY = {
     'sharedByClient',
     'subscriptions',
     'sweepers',
+    'transformingSchemas',
   ],
   "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],

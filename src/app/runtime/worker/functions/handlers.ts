@@ -7,7 +7,7 @@ import { expectSynchronous } from '../../../model/entity/values.js'
 import type { RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { CancelledError } from '../../../model/workflow/errors/cancelled-error.js'
 import { describeFailure, toStepError } from '../../../model/workflow/errors/failure.js'
-import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
 import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
@@ -109,7 +109,7 @@ export class Handlers {
       const returned = context.runInAsyncScope(() => validator(cloneRunValue(data)))
       expectSynchronous(`the validator of the update ${message.name}`, returned)
       // A validator that is written as a predicate would otherwise let everything through.
-      if (returned === false) throw new RejectedError('REFUSED', `the validator of ${message.name} returned false`)
+      if (returned === false) throw invalid('the validator returned false; throw RejectedError to refuse an update')
       return false
     } catch (error) {
       this.refuse(message, error)

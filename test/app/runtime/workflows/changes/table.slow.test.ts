@@ -4,7 +4,6 @@
  */
 import { beforeAll, describe, expect, it } from 'vitest'
 import type { Run } from '../../../../../src/app/index.js'
-import { isFullVolume } from '../../../../support/volume.js'
 import { PRODUCTION, type Scenario, withHost } from '../fixtures.js'
 import {
   CHANGES,
@@ -20,7 +19,7 @@ import {
 const WAYS = ['plain', 'guarded', 'version'] as const
 /** Each run's id says where it stands at the first deploy. Its last month begins after the last deploy. */
 const LAST_MONTHS = { 'not-started': 3, 'mid-month': 3, 'end-of-month': 4 }
-const POSITIONS: Position[] = isFullVolume ? ['not-started', 'mid-month', 'end-of-month'] : ['end-of-month']
+const POSITIONS = Object.keys(LAST_MONTHS) as Position[]
 const TICKS_AFTER_LAST_DEPLOY = { 'not-started': 3, 'mid-month': 3, 'end-of-month': 4 }
 const HEALED_WITHIN = '10s'
 
