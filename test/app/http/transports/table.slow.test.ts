@@ -257,7 +257,7 @@ it("the console's outdated page of a failed run does not restart its successor",
 
 it('describe shows published values, handlers and open questions', async () => {
   const { out } = await cli.run(['workflow', 'describe', `tab/${(await openTab()).id}`])
-  expect(out).toMatch(/published total: 100.*add +handler.*takes updates.*question "first"/s)
+  expect(out).toMatch(/published total: 100.*question "first".*add +handler.*takes updates/s)
 })
 
 it.each([{ updates: ['typo'] }, { published: ['typo'] }, { reuseId: 'typo' }])('expose refuses %j', (options) => {
