@@ -17,6 +17,8 @@ export interface OpenWork {
 }
 
 const hasStatus = (run: Run, status: string) => becomes(async () => (await run.graph()).status, status)
+/** An id has the name of its batch, which is that of the release that opens it. */
+const isOfOldRelease = (id: string) => id.includes('-old-')
 const hasTried = (caller: Caller, gate: string) => becomes(() => caller.countKeys('keys', gate), 1)
 
 async function expectResult(run: Run, expected: unknown): Promise<void> {
@@ -244,6 +246,59 @@ export const RUNS: Record<string, OpenWork> = {
       const run = caller.app.getRun('basket', id)
       assert.equal(await run.update('add', 'jam'), 2)
       await expectResult(run, ['tea', 'jam'])
+    },
+  },
+  handler: {
+    async open(caller, id) {
+      const run = await caller.app.start('tip-jar', id, { id })
+      await run.signal('tip', 2)
+      await becomes(() => caller.balance(id), 1)
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('tip-jar', id)
+      await run.signal('tip', 3)
+      await run.signal('double')
+      await run.signal('close')
+      await expectResult(run, 10)
+    },
+  },
+  'refused-update': {
+    async open(caller, id) {
+      const run = await caller.app.start('seating', undefined, { id })
+      await assert.rejects(run.update('book', isOfOldRelease(id) ? 20 : 60), { code: 'TOO_MANY' })
+      await run.update('book', 5)
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('seating', id)
+      await run.update('book', 30)
+      await expectResult(run, [5, 30])
+    },
+  },
+  patch: {
+    async open(caller, id) {
+      await caller.app.start('invoicing', id, { id })
+      await becomes(() => caller.balance(id), 1)
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('invoicing', id)
+      await run.signal('send')
+      await expectResult(run, isOfOldRelease(id) ? ['tax', 'stamp'] : ['tax', 'fee', 'stamp'])
+    },
+  },
+  version: {
+    async open(caller, id) {
+      await caller.app.start('membership', { id, earlier: [] }, { id })
+      await becomes(() => caller.balance(id), 1)
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('membership', id)
+      const versions = isOfOldRelease(id) ? [1, 2] : [2]
+      for (let round = 1; round <= versions.length; round++) {
+        await becomes(() => caller.balance(id), round)
+        await run.signal('renew')
+      }
+      await hasStatus(run, 'completed')
+      assert.deepEqual(await run.result(), versions)
     },
   },
   // One run holds the limit's only permit, and the other waits for it.

@@ -18,8 +18,8 @@ const ANYTHING = { '~standard': { version: 1, vendor: 'none', validate: (value) 
 const RETRY_FOREVER = { maxAttempts: 1_000, backoff: { initial: '10s', factor: 1 } }
 const FEW_SHARDS = { shards: 2 }
 
-/** The next release sets this. */
-export const bugs = { areFixed: false }
+/** The next release sets this. It stands for the changes of code that come with the upgrade. */
+export const release = { isNext: false }
 
 export const customers = table('customers', {
   schema: ANYTHING,
@@ -85,7 +85,7 @@ export const ticketBehavior = { commands: { move: (ctx, queue) => ctx.emit('move
 
 export const totals = consumer('totals', { source: Account, partitions: 2, maxAttempts: 1 }, async (batch, ctx) => {
   for (const { id, events } of batch) {
-    if (id.startsWith('poison') && !bugs.areFixed) throw new Error('a bug in the consumer')
+    if (id.startsWith('poison') && !release.isNext) throw new Error('a bug in the consumer')
     for (const [name, data] of events) {
       if (name === 'deposited') ctx.put([id], ((await ctx.get([id])) ?? 0) + data.amount)
     }
@@ -156,6 +156,50 @@ export const basket = workflow('basket', { ...FEW_SHARDS, updates: { add: { inpu
   await ctx.condition(() => items.length === 2)
   return items
 })
+
+/** The next release adds a handler. */
+export const tipJar = workflow('tip-jar', FEW_SHARDS, async (ctx, id) => {
+  let total = 0
+  if (release.isNext) ctx.onSignal('double', () => (total *= 2))
+  ctx.onSignal('tip', (tip) => (total += tip))
+  await ctx.condition(() => total > 0)
+  await ctx.call(Account, id).deposit(1)
+  await ctx.waitForSignal('close')
+  return total
+})
+
+/** The next release accepts what the previous one has refused. */
+export const seating = workflow('seating', { ...FEW_SHARDS, updates: { book: { input: ANYTHING } } }, async (ctx) => {
+  const booked = []
+  ctx.onUpdate('book', (seats) => {
+    if (seats > (release.isNext ? 50 : 10)) throw new RejectedError('TOO_MANY')
+    booked.push(seats)
+  })
+  await ctx.condition(() => booked.length === 2)
+  return booked
+})
+
+/** Both releases have the patch `tax`. The next one adds a patch that open runs have passed, and one that they have not. */
+export const invoicing = workflow('invoicing', FEW_SHARDS, async (ctx, id) => {
+  const lines = []
+  if (ctx.patched('tax')) lines.push(await ctx.step('tax', () => 'tax'))
+  if (release.isNext && ctx.patched('fee')) lines.push(await ctx.step('fee', () => 'fee'))
+  await ctx.call(Account, id).deposit(1)
+  await ctx.waitForSignal('send')
+  if (release.isNext && ctx.patched('stamp')) lines.push(await ctx.step('stamp', () => 'stamp'))
+  return lines
+})
+
+/** A run returns the version of each of its rounds. Neither version can replay the other's steps. */
+export function membershipOf(version) {
+  return workflow('membership', { ...FEW_SHARDS, version }, async (ctx, { id, earlier }) => {
+    const versions = [...earlier, await ctx.step(`charge of version ${version}`, () => version)]
+    await ctx.call(Account, id).deposit(1)
+    await ctx.waitForSignal('renew')
+    return ctx.shouldContinueAsNew ? ctx.continueAsNew({ id, earlier: versions }) : versions
+  })
+}
+export const firstMembership = membershipOf(1)
 
 export const single = limit('single', { concurrency: 1 })
 export const exclusive = workflow('exclusive', { ...FEW_SHARDS, limit: single }, (ctx) => ctx.waitForSignal('release'))
