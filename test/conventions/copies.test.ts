@@ -28,7 +28,8 @@ const STATE_PER_COPY = {
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['inspectorSession', 'scopeStorage'],
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
-  "only the host's copy trims logs and output": ['erasedSinceFreeze', 'lastActions', 'lastTrims'],
+  "only the host's copy trims logs and output": ['lastActions', 'lastTrims', 'sinceFreeze'],
+  "only the host's copy loads runs": ['stuckRuns'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [
     'lastRepair',

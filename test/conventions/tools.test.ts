@@ -105,7 +105,9 @@ describe('a command started by the tools', () => {
 describe('tools', () => {
   it('import no packages, because they run before the packages are installed', () => {
     // The code generators and the packer are imported lazily, after the installation.
-    const lazy = ['bundle-client', 'emit-codecs', 'imports', 'pack'].map((name) => `tools/lib/${name}.mjs`)
+    const lazy = ['bundle-client', 'bundle-sdk', 'emit-codecs', 'imports', 'pack'].map(
+      (name) => `tools/lib/${name}.mjs`,
+    )
     const scripts = filesUnder('tools', '.mjs').filter((path) => !lazy.includes(path))
     const violations = scripts.flatMap((path) =>
       [...readFileSync(join(root, path), 'utf8').matchAll(/(?:from|import\()\s*'([^']+)'/g)]

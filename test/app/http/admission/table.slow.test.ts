@@ -497,12 +497,12 @@ describe('a run with an id that its caller has chosen', () => {
   }
 
   describe.each(Object.entries(STARTS))('and has started with %s', (_, start) => {
-    it.each(Object.entries(USES))('denies %s to everybody else', async (_use, use) => {
+    it.each(Object.entries(USES))('hides the run from everybody else, in %s', async (_use, use) => {
       const { visitor } = await startGateway(options)
       const id = crypto.randomUUID()
       await start(visitor('ann'), id)
       const answers = await Promise.all([null, 'eve', 'ann'].map((caller) => use(visitor(caller), id)))
-      expect(answers.map(({ code }) => code === 'PERMISSION_DENIED')).toEqual([true, true, false])
+      expect(answers.map(({ code }) => code === 'NOT_FOUND')).toEqual([true, true, false])
     })
 
     it('can be started again only by that caller', async () => {
@@ -515,14 +515,14 @@ describe('a run with an id that its caller has chosen', () => {
   })
 
   it.each(Object.entries(USES).filter(([name]) => name !== 'GET history'))(
-    'denies %s that was waiting for the start',
+    'hides the run from %s that was waiting for the start',
     async (_, use) => {
       const { visitor } = await startGateway(options)
       const id = crypto.randomUUID()
       const early = use(visitor('eve'), id)
       await USES['GET history'](visitor('eve'), id)
       await STARTS['a socket'](visitor('ann'), id)
-      expect(await early).toMatchObject({ code: 'PERMISSION_DENIED' })
+      expect(await early).toMatchObject({ code: 'NOT_FOUND' })
     },
   )
 })

@@ -1,17 +1,31 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
+import type { App } from '../../../../../src/app/index.js'
 import type { RowKey } from '../../../../../src/app/model/entity/rows.js'
 import { withHost } from '../fixtures.js'
-import { planOf } from './open-runs.js'
+import { leaveOpen, planOf } from './open-runs.js'
 
 const FILE = 'test/app/runtime/workflows/changes/open-runs.json'
 const rows: [RowKey, base64: string][] = JSON.parse(readFileSync(FILE, 'utf8'))
 const STATE = { rate: 2, rounds: 0, seats: 5, refusals: 1, tips: 1_000, count: 4, fees: 5 }
 
-it.each([
+const RELEASES = [
   ['the same code', false, { ...STATE, isPaused: false }],
   ['changed code', true, { ...STATE, isPaused: true, extra: 3 }],
-])('the runs that 0.4.0 has left open finish correctly under %s', (_, isChanged, expected) =>
+] as const
+
+async function finishRuns(app: App): Promise<unknown[]> {
+  const results: unknown[] = []
+  for (const id of ['round-0', 'round-1']) {
+    const run = app.getRun('plan', id)
+    await run.signal('tip', 4)
+    await run.signal('end')
+    results.push(await run.result())
+  }
+  return results
+}
+
+it.each(RELEASES)('the runs that 0.4.0 has left open finish correctly under %s', (_, isChanged, expected) =>
   withHost([], async ({ cluster, addHost }) => {
     const { db, clock } = cluster
     // The rows are from the first seconds of another simulation.
@@ -22,11 +36,14 @@ it.each([
     await addHost([planOf({ isChanged })])
     // The first client has the same id as in that simulation, so its calls would look like retries.
     const app = await cluster.app({ name: 'test' })
-    for (const id of ['round-0', 'round-1']) {
-      const run = app.getRun('plan', id)
-      await run.signal('tip', 4)
-      await run.signal('end')
-      expect(await run.result()).toEqual(expected)
-    }
+    expect(await finishRuns(app)).toEqual([expected, expected])
   }),
 )
+
+it('the same runs have the same results if this release has started them', () =>
+  withHost([planOf({ isChanged: false })], async ({ cluster }) => {
+    const app = await cluster.app({ name: 'test' })
+    await leaveOpen(app)
+    const expected = { ...STATE, isPaused: false }
+    expect(await finishRuns(app)).toEqual([expected, expected])
+  }))
