@@ -98,10 +98,15 @@ export function codeForNextRound(hosted: EntityDefinition, run: RunState): { ver
 /**
  * Whether a round has failed to take its first turn, and this host has another version for it. The run may have continued
  * into a version that rejects its input or has a bug, and would otherwise need that version even after a rollback.
+ *
+ * A first round follows only a rollback, and is then like a run that was started after it. A child stays, because its
+ * parent has chosen its version.
  */
 export function mustChangeVersion(hosted: EntityDefinition, run: FunctionRun): boolean {
   const { round, entries, phase, job } = run.function
-  if (round === 0 || entries > 0 || job !== undefined || phase.name !== 'active' || isFinished(run.status)) return false
+  if (entries > 0 || job !== undefined || phase.name !== 'active' || isFinished(run.status)) return false
   const { failures, hasNoWorker } = functionNodeOf(run)
-  return (failures > 0 || hasNoWorker) && codeForNextRound(hosted, run).version !== run.version
+  if (failures === 0 && !hasNoWorker) return false
+  const { version } = codeForNextRound(hosted, run)
+  return round > 0 ? version !== run.version : version < run.version && run.parent === undefined
 }

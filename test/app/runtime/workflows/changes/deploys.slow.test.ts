@@ -222,6 +222,16 @@ describe('a rollback heals, without a retry, a run that is stuck in its first tu
       expect((await graphWhen(cluster, run, isCompleted)).result).toBe(1)
     }))
 
+  it('under the version with which it was started', () => {
+    const second = workflow('plan', { shards: 1, version: 2 }, async () => broken())
+    return withHost([planOf(nothing), second], async ({ app, cluster, hosts }) => {
+      const run = await app.start('plan')
+      await graphWhen(cluster, run, isStuck)
+      await hosts[0]!.restart({ modules: [planOf(nothing)] })
+      expect(await graphWhen(cluster, run, isCompleted)).toMatchObject({ result: 1, version: 1 })
+    })
+  })
+
   it('under the version into which it has continued', () => {
     const first = workflow('plan', { shards: 1 }, async (ctx, isLast: boolean) => isLast || ctx.continueAsNew(true))
     const second = workflow('plan', { shards: 1, version: 2 }, async () => broken())
