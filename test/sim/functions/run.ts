@@ -1,5 +1,6 @@
 import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
 import { runSuite } from '../entities/suite.js'
+import { HARMS } from './deploys/releases.js'
 import { randomFunctionPlan, smallLimits } from './simulation.js'
 
 await runSuite({
@@ -19,6 +20,10 @@ await runSuite({
     ...['race', 'cancel', 'timeout', 'failure'].map((cause) => `cancelled by a ${cause}`),
     ...['return', 'cancel', 'timeout', 'failure'].map((cause) => `cleanup after a ${cause}`),
     ...['patched turns', 'runs rolled back', 'spilled results'],
+    ...[...HARMS, 'old', 'patch', 'version', 'unguarded'].map((release) => `deployed: ${release}`),
+    ...['runs stuck before a rollback or a fix', 'loops that adopted a change', 'signals for a new handler'],
+    ...['updates that met a bug', 'refusals that the last release would accept', 'versions taken back'],
+    ...['successors needed', 'signals listed as unread'],
     ...[
       'continued',
       'restarted',

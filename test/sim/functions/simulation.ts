@@ -12,6 +12,8 @@ import { Audit } from './audit.js'
 import { Bank } from './bank.js'
 import { CleanupWorkload } from './cleanup.js'
 import { Code } from './code.js'
+import { STORIES } from './deploys/releases.js'
+import { DeploySimulation } from './deploys/simulation.js'
 import { Journals } from './journals.js'
 import { Operator } from './operator.js'
 
@@ -48,6 +50,8 @@ const EXPECTED_AFTER_DEPLOY = /^error: the function of main\/.* the function has
 const deploys = (seed: number) => seed % 3 === 0
 const hasLimits = (seed: number) => seed % 5 === 0
 const checksCleanup = (seed: number) => seed % 4 === 1
+/** Every fourth seed runs no random programs, and goes through the next story of deploys and rollbacks instead. */
+const storyOf = (seed: number) => (seed % 4 === 2 ? STORIES[Math.floor(seed / 4) % STORIES.length] : undefined)
 
 /** The row size keeps its default, because a run's size limit depends on it. */
 export function randomFunctionPlan(seed: number): EntityPlan {
@@ -66,7 +70,10 @@ export function randomFunctionPlan(seed: number): EntityPlan {
 
 /** Runs random workflow functions under faults, and compares them with an oracle. */
 export function simulateFunctions(job: EntityJob): Promise<EntityOutcome> {
-  return simulateApp(job, randomFunctionPlan(job.seed), (world) => new Simulation(world, job.seed))
+  const story = storyOf(job.seed)
+  return simulateApp(job, randomFunctionPlan(job.seed), (world) =>
+    story === undefined ? new Simulation(world, job.seed) : new DeploySimulation(world, story),
+  )
 }
 
 class Simulation {
