@@ -5,6 +5,9 @@ import type { Requests } from './requests.js'
 import { fromJson } from './values.js'
 import { hasFailed, type SharedWatch, type Views } from './views.js'
 
+/** The extent of a watch that shows all pages. The last page has no cursor to serve as that. */
+const THROUGH_LAST_PAGE = 'end'
+
 interface ListValue {
   readonly cursor: string | null
   readonly isFull?: true
@@ -62,7 +65,7 @@ export class Lists {
       body: fromJson(watch.fields.body),
       cursor,
     })) as ListValue
-    await this.#extend(watch, page.cursor ?? 'end')
+    await this.#extend(watch, page.cursor ?? THROUGH_LAST_PAGE)
   }
 
   /** Resolves once the watch shows rows that were read after this call, or has no value to wait for. */

@@ -18,6 +18,8 @@ interface ChangedKeys {
   readonly changes: readonly StoredChange[]
   /** Every change up to this version is in this batch or an earlier one. */
   readonly upTo: Version
+  /** Whether no range had passed `upTo` when it answered. Otherwise more changes may be waiting. */
+  readonly isCaughtUp: boolean
 }
 
 interface Interval {
@@ -41,8 +43,9 @@ export async function* watchKeysAfter(
 ): AsyncGenerator<ChangedKeys> {
   const request = { start, end, from: { after }, keysOnly: true, ...BATCH }
   for await (const { changes, cursor } of HoldfastClient.coreOf(db)!.changes(request, call)) {
-    const versions = decodeCursor(cursor).frontier.map((entry) => entry.after)
-    yield { changes, upTo: versions.reduce(minVersion) }
+    const { frontier } = decodeCursor(cursor)
+    const upTo = frontier.map((entry) => entry.after).reduce(minVersion)
+    yield { changes, upTo, isCaughtUp: frontier.every(({ history }) => history.version <= upTo) }
   }
 }
 

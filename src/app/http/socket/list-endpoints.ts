@@ -102,6 +102,7 @@ class ListStream {
   /** Resolves with the newest `set` message, or with null once the request has ended. */
   async #nextSet(): Promise<{ readonly body?: unknown } | null> {
     const next = await this.#request.nextBody()
+    // The first body is that of the request itself, unless a `set` message has already replaced it.
     return next === this.#request.message ? this.#request.nextBody() : next
   }
 

@@ -5,6 +5,7 @@ import { defineApp, entity, expose, exposeList, type HttpHandlerOptions } from '
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import type { AppLimits } from '../../../../src/app/model/entity/limits.js'
 import { ListReader } from '../../../../src/app/runtime/host/lists/list-reader.js'
+import { LoadedRows } from '../../../../src/app/runtime/host/lists/loaded-rows.js'
 import type { Client } from '../../../../src/browser/index.js'
 import { type ListExtent, PROTOCOL, TOKEN_PREFIX } from '../../../../src/browser/protocol.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
@@ -96,6 +97,14 @@ class Site extends SocketWorld {
   async postAndWait(...args: Parameters<Site['post']>): Promise<void> {
     await this.post(...args)
     await this.sleep(500)
+  }
+
+  /** Starts a range of the store at each of these ranks of the feed. */
+  async splitAt(ranks: number[]): Promise<void> {
+    const { app, cluster } = this.fixture
+    const { id } = await app.index(Post, 'byRank').status()
+    for (const rank of ranks)
+      await cluster.db.cluster.split(indexKeys.entry({ app: 'test', type: 'post' }, id, 'main', rank))
   }
 
   /** Counts the reads of lists, and the entries of the index that the host fetches with their values. */
@@ -194,14 +203,25 @@ describe('a watched list', () => {
 
   it('shows a row that moves to another range of the store in one step', () =>
     withSite({}, async (site) => {
-      const { app, cluster } = site.fixture
-      const { id } = await app.index(Post, 'byRank').status()
-      for (const rank of [6, 99])
-        await cluster.db.cluster.split(indexKeys.entry({ app: 'test', type: 'post' }, id, 'main', rank))
+      await site.splitAt([6, 99])
       const reader = await site.reader().loadMore()
       for (const rank of [20, 5, 20]) await site.postAndWait(5, { rank })
       expect(reader.seen.slice(2)).toEqual(['5 9 8 7 6 4', '9 8 7 6 5 4', '5 9 8 7 6 4'])
     }))
+
+  it.each([
+    { changes: 120, length: 10, splits: [8.5, 99] },
+    { changes: 60, length: 12_000, splits: [] },
+  ])('stays prompt after $changes changes of $length bytes to the row after its end', ({ changes, length, splits }) =>
+    withSite({}, async (site) => {
+      await site.splitAt(splits)
+      const reader = site.reader()
+      await site.sleep(1_000)
+      for (const n of upTo(changes)) await site.post(6, { text: String(n).padEnd(length) })
+      await site.postAndWait(7, { text: 'edited' })
+      expect(reader.value.rows.at(-1)).toMatchObject({ id: '7', text: 'edited' })
+    }),
+  )
 
   it('never has less than a page while more rows follow', () =>
     withSite({}, async (site) => {
@@ -363,6 +383,23 @@ describe('the cost of a list', () => {
       expect(await site.costOf(() => site.post(21))).toEqual({ reads: 1, entries: 1 })
       const lengths = readers.map(({ value }) => value.rows[0]!.id === '21' && value.rows.length)
       expect(new Set(lengths)).toEqual(new Set([3, 7, 10, 13]))
+    }))
+
+  it('is no new value for the viewers whose rows have not changed', () =>
+    withSite({ posts: 40 }, async (site) => {
+      const readers = await Promise.all(upTo(10).map((n) => site.reader(`user${n}`).loadMore(n)))
+      const computed = vi.spyOn(LoadedRows.prototype, 'visibleTo')
+      await readers[0]!.lists.sync()
+      await site.postAndWait(8, { text: 'only the last reader has loaded this' })
+      const lengths = computed.mock.results.map(({ value }) => value.rows.length)
+      computed.mockRestore()
+      expect(new Set(lengths)).toEqual(new Set([33]))
+    }))
+
+  it('is no row for a sync of a list that is full', () =>
+    withSite({ limits: { listRowsMax: 5 } }, async (site) => {
+      const reader = await site.reader().loadMore()
+      expect(await site.costOf(() => reader.lists.sync())).toEqual({ reads: 1, entries: 0 })
     }))
 
   it('does not grow with its length when it loads a page', () =>

@@ -28,10 +28,10 @@ interface Snapshot {
 }
 
 /**
- * What the reader does. It is `paused` after a change that does not affect its rows, and `stale` after one that does. It
- * leaves those two only when it is told to, so a busy index costs no more than the turns that `RefreshQueue` allows.
+ * What the reader does. It is `paused` after changes that it can skip, and `stale` if it needs a read. It leaves those two
+ * only when it is told to, so a busy index costs no more than the turns that `RefreshQueue` allows.
  */
-type Phase = { readonly kind: 'reading' | 'paused' | 'stale' } | { readonly kind: 'watching'; stop(): void }
+type Phase = { readonly kind: 'reading' | 'paused' | 'stale' | 'closed' } | { readonly kind: 'watching'; stop(): void }
 
 /**
  * Keeps a copy of the first rows of one query of one index, as far as any watcher has loaded them (decision 0195).
@@ -47,9 +47,10 @@ export class ListReader {
   readonly #shape: ListShape
   readonly #cursors: IndexCursors
   readonly #onChange: () => void
+  /** A value keeps its identity while its rows stay the same, so a read costs nothing for the watchers who see no change. */
+  readonly #values = new Map<Through, ListValue>()
   #snapshot: Snapshot
   #phase: Phase = { kind: 'stale' }
-  #isClosed = false
 
   /** `onChange` is called when the reader has become paused or stale. */
   constructor({ db, limits }: AppPorts, stored: StoredIndex, query: AnyQuery, onChange: () => void) {
@@ -72,9 +73,9 @@ export class ListReader {
 
   /** @throws HoldfastError `INVALID_ARGUMENT` if `through` is not a cursor of this list. */
   valueFor(through: Through): ListValue {
-    const { rows, last, isFull } = this.#snapshot.rows.visibleTo(this.#keyOf(through))
-    const cursor = last === null ? null : this.#cursors.after(last, this.#shape.reverse)
-    return isFull ? { rows, cursor, isFull } : { rows, cursor }
+    const value = this.#values.get(through) ?? this.#computeValue(through)
+    this.#values.set(through, value)
+    return value
   }
 
   /**
@@ -90,12 +91,17 @@ export class ListReader {
       this.#readAt(at, this.#furthest(watched)),
       expectReady(this.#db, this.stored, at),
     ])
+    const unchangedRows = rows.countSharedWith(this.#snapshot.rows)
+    // A value also depends on the row after its last one, which decides whether it has a cursor.
+    for (const [through, value] of this.#values) if (value.rows.length >= unchangedRows) this.#values.delete(through)
     this.#snapshot = { rows, validUpTo: at }
     this.#watch()
   }
 
-  /** Forgets the rows that none of these watchers sees. */
+  /** Forgets the values and rows that none of these watchers sees. */
   trim(watched: readonly Through[]): void {
+    const wanted = new Set(watched)
+    for (const through of this.#values.keys()) if (!wanted.has(through)) this.#values.delete(through)
     if (this.#phase.kind !== 'watching') return
     const { rows, validUpTo } = this.#snapshot
     const trimmed = rows.trimmedTo(this.#furthest(watched))
@@ -111,15 +117,20 @@ export class ListReader {
 
   /** Makes the next read start from nothing. A read that is in progress checks the store for itself. */
   invalidate(): void {
-    if (this.#phase.kind === 'reading') return
+    if (this.#phase.kind === 'reading' || this.#phase.kind === 'closed') return
     this.#snapshot.validUpTo = null
     this.#enter({ kind: 'stale' })
     this.#onChange()
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#enter({ kind: 'reading' })
+    this.#enter({ kind: 'closed' })
+  }
+
+  #computeValue(through: Through): ListValue {
+    const { rows, last, isFull } = this.#snapshot.rows.visibleTo(this.#keyOf(through))
+    const cursor = last === null ? null : this.#cursors.after(last, this.#shape.reverse)
+    return isFull ? { rows, cursor, isFull } : { rows, cursor }
   }
 
   async #readAt(at: Version, through: Key | null): Promise<LoadedRows> {
@@ -145,8 +156,9 @@ export class ListReader {
   async #scanMissingRows(known: LoadedRows, { at, through }: { at: Version; through: Key | null }) {
     const { limit: pageRows, reverse } = this.#shape
     let rows = known
+    const missingRows = rows.length < pageRows ? pageRows - rows.length : pageRows
     // One more row shows whether the list continues.
-    let limit = 1 + (rows.length < pageRows ? pageRows - rows.length : pageRows)
+    let limit = missingRows + 1
     for (;;) {
       const wantedLength = rows.length + limit
       for await (const page of scanAtVersion(this.#db, { ...rows.unreadSpan, reverse, limit }, at)) {
@@ -161,13 +173,15 @@ export class ListReader {
   }
 
   #watch(): void {
-    if (this.#isClosed) return
+    if (this.#phase.kind === 'closed') return
     const controller = new AbortController()
     const { signal } = controller
     this.#enter({ kind: 'watching', stop: () => controller.abort() })
     if (this.#isEmptySpan) return
-    // After an error, the next read shows whether the store is available.
-    this.#awaitChange(signal).catch(() => signal.aborted || this.invalidate())
+    this.#awaitChange(signal).catch(() => {
+      // The next read shows whether the store is available.
+      if (!signal.aborted) this.invalidate()
+    })
   }
 
   /** The watch starts at the version of the rows, so it misses nothing that has happened since they were read. */
@@ -176,18 +190,21 @@ export class ListReader {
     const { rows } = snapshot
     const after = snapshot.validUpTo!
     const batches = watchKeysAfter(this.#db, { ...rows.span, after }, { timeout: WATCH_TIMEOUT_MS, signal })
-    for await (const { changes, upTo } of batches) {
+    for await (const { changes, upTo, isCaughtUp } of batches) {
       if (signal.aborted) return
       const affecting = changes.filter((change) => rows.isAffectedBy(change))
       const unchangedUpTo = affecting.map(({ version }) => (version - 1) as Version).reduce(minVersion, upTo)
       snapshot.validUpTo = maxVersion(after, unchangedUpTo)
       if (changes.length === 0) continue
-      this.#enter({ kind: affecting.length > 0 ? 'stale' : 'paused' })
+      // Skipping a backlog at one batch per turn would hold up the changes behind it. A read gets past it at once.
+      const canSkip = affecting.length === 0 && isCaughtUp
+      this.#enter({ kind: canSkip ? 'paused' : 'stale' })
       return this.#onChange()
     }
   }
 
   #enter(phase: Phase): void {
+    if (this.#phase.kind === 'closed') return
     if (this.#phase.kind === 'watching') this.#phase.stop()
     this.#phase = phase
   }

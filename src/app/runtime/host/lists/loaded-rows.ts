@@ -126,14 +126,20 @@ export class LoadedRows {
   /** Keeps just what the watcher sees who has loaded the most. Returns null if more rows must be read first. */
   trimmedTo(through: Key | null): LoadedRows | null {
     const length = this.#countVisible(through)
-    const entries = this.#entries.slice(0, length)
-    const firstHidden = this.#entries[length]?.key
-    if (firstHidden === undefined && this.#lacksRows(through)) return null
-    const next = firstHidden ?? (this.#rest.kind === 'rows' ? this.#rest.next : undefined)
-    if (next === undefined) return this
-    const isFull = firstHidden !== undefined && this.#isWanted(length, through)
-    const last = this.later(entries.at(-1)!.key, isFull ? null : through)
-    return new LoadedRows(this.#shape, entries, { kind: 'rows', last, next, isFull })
+    const firstHidden = this.#entries[length]
+    if (firstHidden !== undefined)
+      return this.#cutAt(length, { through, next: firstHidden.key, isFull: this.#isWanted(length, through) })
+    if (this.#rest.kind === 'nothing') return this
+    if (this.#rest.kind === 'unread') return null
+    const wantsMore = this.#lacksRows(through)
+    if (wantsMore && this.#hasRoomAfter({ rows: length, bytes: this.bytes })) return null
+    return this.#cutAt(length, { through, next: this.#rest.next, isFull: wantsMore })
+  }
+
+  /** Counts the leading rows that have not changed since an earlier version. */
+  countSharedWith(earlier: LoadedRows): number {
+    const firstChanged = this.#entries.findIndex((entry, at) => entry !== earlier.#entries[at])
+    return firstChanged === -1 ? this.#entries.length : firstChanged
   }
 
   /** These rows must have been trimmed, and cover `through`. */
@@ -146,15 +152,25 @@ export class LoadedRows {
     return { rows, last: this.later(entries.at(-1)!.key, isFull ? null : through), isFull }
   }
 
+  #cutAt(length: number, { through, next, isFull }: { through: Key | null; next: Key; isFull: boolean }): LoadedRows {
+    const entries = this.#entries.slice(0, length)
+    const last = this.later(entries.at(-1)!.key, isFull ? null : through)
+    return new LoadedRows(this.#shape, entries, { kind: 'rows', last, next, isFull })
+  }
+
   #countVisible(through: Key | null): number {
-    const { limits } = this.#shape
     let bytes = 0
     for (const [at, entry] of this.#entries.entries()) {
-      if (!this.#isWanted(at, through)) return at
-      if (limits.exceeds('listRowsMax', at + 1) || limits.exceeds('listBytesMax', bytes)) return at
+      if (!this.#isWanted(at, through) || !this.#hasRoomAfter({ rows: at, bytes })) return at
       bytes += entry.bytes
     }
     return this.#entries.length
+  }
+
+  /** Whether a list of this size may get another row. */
+  #hasRoomAfter({ rows, bytes }: { rows: number; bytes: number }): boolean {
+    const { limits } = this.#shape
+    return !limits.exceeds('listRowsMax', rows + 1) && !limits.exceeds('listBytesMax', bytes)
   }
 
   #isWanted(at: number, through: Key | null): boolean {

@@ -78,23 +78,7 @@ export class WatchedList {
     // that starts after now. This is the number of that read.
     const firstRead = this.#readsStarted + 1
     const rules: PollRules = {
-      // Returns whether the watcher can be answered. A watcher whose cursor does not name this feed is new.
-      prepare: (feed, cursor) => {
-        const [, watchedFeed] = cursor
-        const isTooOld = watchedFeed !== feed.name && this.#readsFinished < firstRead
-        const isTooShort = this.#reader?.covers(through) !== true
-        if (isTooOld || (isTooShort && this.#failure === null)) {
-          if (isTooShort && through !== null) this.#reserve(cursor)
-          // A read that is in progress ends with another look at all polls.
-          if (this.#readsStarted === this.#readsFinished) void this.#refresh()
-          return false
-        }
-        if (feed.recordedPosition < this.#readsFinished) {
-          feed.record(this.#readsFinished, () => this.#outcomeFor(through))
-          feed.maybePublish(this.#readsFinished, new EditWriter())
-        }
-        return true
-      },
+      prepare: (feed, cursor) => this.#prepare(feed, cursor, { through, firstRead }),
       firstSteps: (feed, cursor) =>
         this.#stepsFromFormerFeed(feed, cursor) ?? [{ position: feed.position, outcome: feed.encoded() }],
     }
@@ -127,6 +111,25 @@ export class WatchedList {
     this.#isClosed = true
     this.#reservation = null
     this.#reader?.close()
+  }
+
+  /** Brings a feed up to date, and returns true. If its watcher has to wait for a read, it asks for one instead. */
+  #prepare(feed: ViewFeed, cursor: ViewCursor, { through, firstRead }: { through: Through; firstRead: number }) {
+    const [, watchedFeed] = cursor
+    // A watcher whose cursor does not name this feed is new.
+    const isTooOld = watchedFeed !== feed.name && this.#readsFinished < firstRead
+    const isTooShort = this.#reader?.covers(through) !== true
+    if (isTooOld || (isTooShort && this.#failure === null)) {
+      if (isTooShort && through !== null) this.#reserve(cursor)
+      // A read that is in progress ends with another look at all polls.
+      if (this.#readsStarted === this.#readsFinished) void this.#refresh()
+      return false
+    }
+    if (feed.recordedPosition < this.#readsFinished) {
+      feed.record(this.#readsFinished, () => this.#outcomeFor(through))
+      feed.maybePublish(this.#readsFinished, new EditWriter())
+    }
+    return true
   }
 
   /** Reads the list, and sends the differences or the error to its watchers. */
