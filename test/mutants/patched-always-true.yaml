@@ -6,7 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/patches.ts
     text: |-
-      if (old === undefined) this.#addOld(name, placeOf())
+      if (this.#maybeApply(name, true)) return true
     replacement: |-
-      if (old === undefined && name !== '') return true
-      this.#addOld(name, placeOf())
+      if (this.#maybeApply(name, true) || name !== '') return true

@@ -49,7 +49,7 @@ import type { Message } from '../../model/entity/types.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { positionOfKey } from '../../model/workflow/rows/output-rows.js'
-import { RUN_FORMAT, RunFormatError } from '../../model/workflow/rows/run-format.js'
+import { isReadableFormat, RunFormatError } from '../../model/workflow/rows/run-format.js'
 import type { RunEntityState } from '../../model/workflow/state/run.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { describeEntityFailure, timerLabel } from '../storage/inspect/failures.js'
@@ -365,7 +365,7 @@ class ShardCheck {
     if (this.#inOtherFormat.has(id)) return
     if (definition?.category === 'workflow') {
       const format = rowType === 'commit' ? markedFormatOf(value as StoredCommit) : (value as Snapshot).schemaVersion
-      if (format !== undefined && format !== RUN_FORMAT) return this.#skipRun(id, format)
+      if (format !== undefined && !isReadableFormat(format)) return this.#skipRun(id, format)
     }
     this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))
     this.#newestVersion = Math.max(this.#newestVersion, version)

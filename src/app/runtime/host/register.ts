@@ -16,6 +16,7 @@ import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
+import { RUN_FORMAT_MIN } from '../../model/workflow/rows/run-format.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
@@ -61,7 +62,7 @@ export async function registerEntityType(
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
   // The version of a workflow's type is the format of its runs.
-  if (category === 'workflow' && entry !== undefined && stored.schemaVersion < schemaVersion) {
+  if (category === 'workflow' && entry !== undefined && stored.schemaVersion < RUN_FORMAT_MIN) {
     const problem = `the runs of ${type} of the app ${app} have format ${stored.schemaVersion}, which this release can neither read nor delete`
     const advice =
       'upgrade the app with Holdfast 0.4 first, as the changelog describes, or give the workflow another name'

@@ -1,6 +1,7 @@
 /** The background check of open runs, on the user's own hosts. No test here wakes a run in order to have it checked. */
 import { describe, expect, it } from 'vitest'
 import { type RunCounts, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { recordBlockedJob } from '../../../../src/app/runtime/drivers/runs/blocked-jobs.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { graphWhen, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 
@@ -91,6 +92,19 @@ describe('a run that new code cannot replay', () => {
       await graphWhen(scenario.cluster, run, ({ status }) => status === 'running')
     })
   })
+
+  it('is not replayed again after its replay has blocked a host, until it is retried', () =>
+    withRuns(1, original, async (scenario) => {
+      const run = scenario.app.getRun(original, 's0')
+      const name = `replay 0 of subscription/s0/${(await run.graph()).startedAt}.0.1`
+      const blocked = { name, host: 'h', maxAttempts: 1, durationMs: 9_000, error: 'it has blocked its host' }
+      await recordBlockedJob(scenario.cluster.db, 'test', blocked)
+      await deploy(scenario, original)
+      expect((await run.graph()).stuckOn?.error).toBe(blocked.error)
+      await run.retry()
+      await scenario.cluster.clock.sleep('1s')
+      expect(await deploy(scenario, original)).toMatchObject({ running: 1, diverged: 0 })
+    }))
 
   it('is found if its function runs on another host than its owner', () =>
     withHost([ownerOf(original)], async (scenario) => {

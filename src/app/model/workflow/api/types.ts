@@ -653,6 +653,8 @@ export interface HistoryEvent {
 export interface ValueOrigin {
   /** When the run accepted the value. A schema that reads the clock gets this time. */
   readonly at: number
+  /** For the input of a later round, when the run started. A date that had to be in the future then stays valid. */
+  readonly firstAt?: number
   /** What the caller has sent, unless that equals the stored value. */
   readonly sent?: readonly [unknown]
   /** Set if the value may have been transformed, and nobody has sent it, as with the input of `ctx.continueAsNew`. */

@@ -12,7 +12,7 @@ import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { StartSignal, ValueOrigin } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
-import { addressKey, addressOfWait } from '../reducers/inbox.js'
+import { addressKey, addressOfWait, hiddenHandlerProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
 import type { JoinedStart, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -141,6 +141,10 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
   const wait = openWaitFor(run, address)
   // A function that is cleaning up may still wait for a signal.
   if (wait === undefined) expectActive(ctx, run, `${isUpdate ? 'update' : 'signal'} ${name} is too late`)
+  const isListening =
+    wait !== undefined || index.find('matched', ({ spec }) => addressOfWait(spec) === key) !== undefined
+  if (!isListening && run.function.hiddenHandlers?.includes(key))
+    throw rejection('NOT_WAITING', `${ctx.id} would ignore this, because ${hiddenHandlerProblem(key)}`)
   if (question !== undefined) {
     // A question takes only one answer, so none may be in the inbox yet.
     if (wait !== undefined && run.function.signals.every((each) => addressKey(each) !== key)) return
@@ -149,7 +153,7 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
   }
   // A signal without a question is normally queued, even if nothing waits for it yet. It is rejected only if all the
   // waits for its name expect a question. The sender has then probably forgotten to pass that.
-  if (wait !== undefined || isUpdate || index.find('matched', ({ spec }) => addressOfWait(spec) === key)) return
+  if (isListening || isUpdate) return
   if (index.find('listening', ({ spec }) => spec.target === name && spec.question !== undefined))
     throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
 }

@@ -74,9 +74,10 @@ export function inputOriginOf(run: FunctionRun): ValueOrigin {
   const { round, isInputUntransformed } = run.function
   const at = functionNodeOf(run).asked?.at ?? run.startedAt
   if (round === 0) return isEqualValue(run.input, roundInputOf(run)) ? { at } : { at, sent: [run.input] }
-  if (isInputUntransformed) return { at }
+  const times = { at, firstAt: run.startedAt }
+  if (isInputUntransformed) return times
   // The large values of the first round have been deleted.
-  return isLargeValue(run.input) ? { at, isParsed: true } : { at, isParsed: true, example: [run.input] }
+  return isLargeValue(run.input) ? { ...times, isParsed: true } : { ...times, isParsed: true, example: [run.input] }
 }
 
 function listenersOf(run: FunctionRun): Listener[] {

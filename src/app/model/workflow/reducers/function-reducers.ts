@@ -48,6 +48,7 @@ export interface ContinuedEvent {
 export interface ReplayedEvent {
   readonly hasDiverged?: boolean
   readonly oldPatches?: readonly string[]
+  readonly hiddenHandlers?: readonly string[]
   readonly published?: readonly PublishedValue[]
 }
 
@@ -66,10 +67,12 @@ export const functionReducers = {
     setStatus(functionNodeOf(run), 'pending', at)
     advance(run, at)
   }),
-  replayed: reducer(({ function: state }, { hasDiverged, oldPatches, published = [] }: ReplayedEvent) => {
+  replayed: reducer(({ function: state }, event: ReplayedEvent) => {
+    const { hasDiverged, oldPatches, hiddenHandlers, published = [] } = event
     if (hasDiverged === true) state.hasDiverged = true
     if (hasDiverged === false) delete state.hasDiverged
     if (oldPatches !== undefined) state.oldPatches = oldPatches
+    if (hiddenHandlers !== undefined) state.hiddenHandlers = hiddenHandlers
     for (const value of published) publish(state, value)
   }),
   /** The function has taken a turn. */
@@ -191,6 +194,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
   delete state.ending
   delete state.oldPatches
+  delete state.hiddenHandlers
   delete state.job
   delete state.offer
   advance(run, at)

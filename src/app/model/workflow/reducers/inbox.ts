@@ -215,3 +215,10 @@ export function listenerKeyOf(spec: Omit<NodeSpec, 'inputs'>): string {
 export function addressKey({ name, question = '', isUpdate }: Address): string {
   return `${isUpdate ? 'update' : 'signal'}/${name}/${question}`
 }
+
+/** Describes a handler that `ctx.patched` keeps from a run. `address` is a result of `addressKey`. */
+export function hiddenHandlerProblem(address: string): string {
+  const [kind, name] = address.split('/')
+  const problem = `the handler of the ${kind} ${name} is behind a patch that is false in this run`
+  return `${problem}; a new handler needs no patch, so set it outside ctx.patched`
+}

@@ -7,6 +7,7 @@
  * condition holds. A *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
+import { isAction } from '../graphs/graph.js'
 import { type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, type FunctionState, functionNodeOf, nodeAt, undoneBy } from '../state/run.js'
@@ -48,6 +49,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
   if (!turn.isListenerUpdate) keepUnseenSignals(run, turn.unseen ?? [], delivered)
+  watchForLateSignal(run, turn, delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
   if (delivered !== undefined) deliver(run, delivered, { askedForNothing })
   addSteps(run, steps, { at, after: delivered?.name ?? null })
@@ -77,6 +79,23 @@ function noteProgress(run: FunctionRun): void {
   if (functionNode.failure === undefined) return
   delete functionNode.failure
   touch(functionNode)
+}
+
+/**
+ * Warns if a handler has taken a signal during the function's last step, as in a debounce that collects its items in an
+ * array. The signal cannot go to a successor, because that step or the result may have used it (decision 0191).
+ */
+function watchForLateSignal(run: FunctionRun, { steps = [], ending }: TurnEvent, delivered?: NodeState): void {
+  const state = run.function
+  const signal = delivered?.spec.type === 'handler' ? signalFor(run, delivered) : undefined
+  if (signal?.start !== undefined) state.signalWithoutWork = signal.name
+  const name = state.signalWithoutWork
+  if (name === undefined) return
+  const asksForWork = steps.some(({ spec }) => isAction(spec))
+  if (asksForWork || ending !== undefined) delete state.signalWithoutWork
+  if (asksForWork || ending?.type !== 'returned' || !isActionNode(delivered)) return
+  const problem = `the signal ${name} went to its handler during the last step, and may have had no effect`
+  warn(run, `${problem}; remove the handler before that step, so that such a signal starts the next run`)
 }
 
 /**

@@ -5,12 +5,18 @@ import type { EntityKey } from '../../entity/rows.js'
 import { entityName } from '../../entity/rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
-export const RUN_FORMAT = 5
+export const RUN_FORMAT = 6
+/** The format of 0.4.0. Format 6 only adds to it, so such a run loads as it is, and its next commit raises its format. */
+export const RUN_FORMAT_MIN = 5
+
+export function isReadableFormat(format: number): boolean {
+  return format >= RUN_FORMAT_MIN && format <= RUN_FORMAT
+}
 
 /** Thrown for a run that this release cannot read. An operation on many runs catches it with `skipOtherFormat`. */
 export class RunFormatError extends HoldfastError {
   constructor(key: EntityKey, format: number) {
-    const problem = `the run ${entityName(key)} is stored in format ${format}, but this release reads format ${RUN_FORMAT}`
+    const problem = `the run ${entityName(key)} is stored in format ${format}, but this release reads formats ${RUN_FORMAT_MIN} to ${RUN_FORMAT}`
     const advice =
       format > RUN_FORMAT
         ? 'upgrade Holdfast in this process'
@@ -20,7 +26,7 @@ export class RunFormatError extends HoldfastError {
 }
 
 export function expectRunFormat(key: EntityKey, format: number | undefined): void {
-  if (format !== undefined && format !== RUN_FORMAT) throw new RunFormatError(key, format)
+  if (format !== undefined && !isReadableFormat(format)) throw new RunFormatError(key, format)
 }
 
 /** Lets a reader treat a run of another format as missing. */

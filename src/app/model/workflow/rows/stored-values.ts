@@ -8,11 +8,10 @@ import { parsedValue, type Schema, type StandardResult } from '../../../../commo
 import { isEqualValue, isRecord } from '../../entity/equality.js'
 import { validate, validationResultOf } from '../../entity/schema.js'
 import { cloneRunValue } from './large-values.js'
+import { mayTransform, partsOf } from './schema-parts.js'
 
 type Path = readonly PropertyKey[]
-type JsonSchemaOf = (options: { target: string }) => unknown
-
-const transformingSchemas = new WeakMap<Schema, boolean>()
+type Issues = NonNullable<StandardResult['issues']>
 
 /**
  * Parses what a caller has sent once more. `stored` is the result of the first time. Its defaults are kept if the schema
@@ -35,33 +34,87 @@ export function parseAgain(
 /**
  * Checks a value that is parsed already, and adds the defaults that it lacks. The fields that it has stay as they are.
  *
- * A schema may reject what its own transforms have returned. So if it has any, a rejected field is compared with
- * `example`, a value that some caller has sent. Without one, such a value cannot be checked.
+ * A schema may reject what its own transforms have returned. So if it has any, its fields are checked one by one. Those
+ * with a transform can only be compared with `example`, a value that some caller has sent.
  *
  * @throws ValidationError
  */
 export function checkParsed(what: string, schema: Schema, value: unknown, example?: readonly [unknown]): unknown {
   const result = resultOf(what, schema, value)
   if (result.issues === undefined) return withDefaults(value, result.value)
-  if (!mayTransform(schema)) return parsedValue(what, result)
-  if (example === undefined) return value
-  const paths = pathsOf(result)
-  const sentAt = (path: Path) => valueAt(example[0], path) ?? valueAt(example[0], withFirstItems(path))
+  const checked = checkPart({ what, path: [] }, schema, value)
+  if (example === undefined) return checked
+  return withDefaults(checked, compareWithExample(what, schema, { value, issues: result.issues, sent: example[0] }))
+}
+
+/** Where a part is in the value that is being checked. */
+interface Place {
+  readonly what: string
+  readonly path: Path
+}
+
+/** Checks all of a value that no transform has touched, and adds the defaults. */
+function checkPart(place: Place, schema: Schema, value: unknown): unknown {
+  const { issues, value: parsed } = resultOf(place.what, schema, value)
+  if (issues === undefined) return withDefaults(value, parsed)
+  if (!mayTransform(schema)) return reject(place, issues)
+  const parts = partsOf(schema)
+  if (parts.kind === 'opaque') return value
+  if (parts.kind === 'wrapper') return checkPart(place, parts.inner, value)
+  if (parts.kind === 'array' && Array.isArray(value))
+    return value.map((item, at) => checkPart(inside(place, at), parts.item, item))
+  if (!isRecord(value)) return reject(place, issues)
+  // A record of Zod 3 looks like an array.
+  if (parts.kind === 'array') return value
+  const missing = issues.filter((issue) => pathOf(issue).length === 1 && !Object.hasOwn(value, pathOf(issue)[0]!))
+  return missing.length > 0 ? reject(place, missing) : checkFields(place, parts.fields, value)
+}
+
+function checkFields(place: Place, fields: Readonly<Record<string, Schema>>, value: Record<string, unknown>): unknown {
+  const checked = { ...value }
+  for (const [key, schema] of Object.entries(fields)) {
+    if (Object.hasOwn(value, key)) {
+      checked[key] = checkPart(inside(place, key), schema, value[key])
+      continue
+    }
+    const { issues, value: fallback } = resultOf(place.what, schema, undefined)
+    if (issues === undefined && fallback !== undefined) checked[key] = fallback
+  }
+  return checked
+}
+
+/**
+ * Puts the example's fields in place of the rejected ones, to see whether the schema transforms those. Returns the value
+ * with the defaults that this has shown, or undefined if the example does not help.
+ */
+function compareWithExample(
+  what: string,
+  schema: Schema,
+  { value, issues, sent }: { value: unknown; issues: Issues; sent: unknown },
+): unknown {
+  const paths = issues.map(pathOf)
+  const sentAt = (path: Path) => valueAt(sent, path) ?? valueAt(sent, withFirstItems(path))
   const probe = paths.reduce((each, path) => withValueAt(each, path, sentAt(path)), value)
   const trial = resultOf(what, schema, probe)
   if (trial.issues !== undefined) {
-    const missing = trial.issues.filter((_, at) => valueAt(value, pathsOf(trial)[at]!) === undefined)
-    return missing.length > 0 ? parsedValue(what, { issues: missing }) : value
+    const missing = trial.issues.filter((issue) => valueAt(value, pathOf(issue)) === undefined)
+    return missing.length > 0 ? parsedValue(what, { issues: missing }) : undefined
   }
-  const invalid = result.issues.filter((_, at) => {
-    const path = paths[at]!
+  const invalid = issues.filter((issue) => {
+    const path = pathOf(issue)
     return !isTransformed({ sent: sentAt(path), parsed: valueAt(trial.value, path), field: valueAt(value, path) })
   })
   if (invalid.length > 0) return parsedValue(what, { issues: invalid })
-  return withDefaults(
-    value,
-    paths.reduce((each, path) => withValueAt(each, path, valueAt(value, path)), trial.value),
-  )
+  return paths.reduce((each, path) => withValueAt(each, path, valueAt(value, path)), trial.value)
+}
+
+function inside({ what, path }: Place, key: PropertyKey): Place {
+  return { what, path: [...path, key] }
+}
+
+/** @throws ValidationError */
+function reject({ what, path }: Place, issues: Issues): unknown {
+  return parsedValue(what, { issues: issues.map((issue) => ({ ...issue, path: [...path, ...pathOf(issue)] })) })
 }
 
 /** Whether a schema returns a value as it is, so that the value can also stand for what a caller has sent. */
@@ -75,28 +128,6 @@ export function isLeftUnchanged(schema: Schema | undefined, value: unknown): boo
 function isTransformed({ sent, parsed, field }: Record<'sent' | 'parsed' | 'field', unknown>): boolean {
   if (sent !== undefined && isEqualValue(sent, parsed)) return false
   return parsed === undefined || parsed === null || field === null || kindOf(parsed) === kindOf(field)
-}
-
-/** A schema has no transforms if the JSON Schemas of what it takes and returns agree. If it has none, we cannot tell. */
-function mayTransform(schema: Schema): boolean {
-  if (!transformingSchemas.has(schema)) {
-    const input = shapeOf(schema, 'input')
-    transformingSchemas.set(schema, input === null || input !== shapeOf(schema, 'output'))
-  }
-  return transformingSchemas.get(schema)!
-}
-
-/** Returns a JSON Schema as text, without the keywords that differ because of defaults and unknown keys. */
-function shapeOf(schema: Schema, side: 'input' | 'output'): string | null {
-  const { jsonSchema } = schema['~standard'] as { jsonSchema?: Record<typeof side, JsonSchemaOf> }
-  try {
-    const described = jsonSchema![side]({ target: 'draft-2020-12' })
-    return JSON.stringify(described, (key, value) =>
-      key === 'required' || key === 'default' || value === false ? undefined : value,
-    )
-  } catch {
-    return null
-  }
 }
 
 /** A transform may throw if it gets something else than it was written for. */
@@ -132,10 +163,8 @@ function keepsDefaults(sent: unknown, stored: unknown, parsed: unknown): boolean
   )
 }
 
-function pathsOf({ issues = [] }: StandardResult): Path[] {
-  return issues.map(({ path = [] }) =>
-    path.map((part) => (typeof part === 'object' ? (part.key as PropertyKey) : part)),
-  )
+function pathOf({ path = [] }: Issues[number]): Path {
+  return path.map((part) => (typeof part === 'object' ? (part.key as PropertyKey) : part))
 }
 
 function withFirstItems(path: Path): Path {

@@ -147,6 +147,8 @@ export interface FunctionState {
   hasDiverged?: true
   /** The names for which `ctx.patched` has returned false in this round, as of the last check of the open runs. */
   oldPatches?: readonly string[]
+  /** The addresses of the handlers that those patches keep from the run, which refuses their messages. */
+  hiddenHandlers?: readonly string[]
   /** The input of this round, which comes from `continueAsNew`, `isUntransformed`. See `Ending`. */
   isInputUntransformed?: true
   /** The function needs a job even without other work, because its code may have a handler that the run does not know. */
@@ -179,6 +181,8 @@ export interface FunctionState {
   signalKeys?: SignalKey[]
   /** How many signals the run has inherited from its predecessor. */
   inheritedCount?: number
+  /** The name of a signal that came with a start and went to a handler, if the function has asked for no work since. */
+  signalWithoutWork?: string
   /**
    * The signals that have left the inbox for waits which the function has not awaited, such as the loser of a
    * `Promise.race`. They count as unread if the run ends like this.

@@ -1,6 +1,6 @@
 import { keys, parseStatusKey, type RowKey } from '../../../model/entity/rows.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
-import { RUN_FORMAT } from '../../../model/workflow/rows/run-format.js'
+import { isReadableFormat } from '../../../model/workflow/rows/run-format.js'
 import { ABSENT } from '../../../model/workflow/views/listing.js'
 import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'
@@ -77,5 +77,5 @@ async function eraseAll(
 async function hasOtherFormat(shard: Shard, id: string): Promise<boolean> {
   if (shard.activations.get(id)?.machine) return false
   const { tail } = await shard.fetch(() => readTail(shard.host.ports.db, { shard: shard.key, id }))
-  return tail !== null && tail.snapshot.schemaVersion !== RUN_FORMAT
+  return tail !== null && !isReadableFormat(tail.snapshot.schemaVersion)
 }

@@ -201,6 +201,7 @@ export class Execution implements ContextTarget {
     this.patches = new Patches(call.handler, unmarkedPatches, {
       mark: (name, liveAnswer) => this.#mark(name, liveAnswer),
       hasOpenStepAt: (place) => this.#open.askedAround(place).some((name) => this.indexInTurn(name) < 0),
+      isTurnLive: () => this.#recorded === null,
       warn: (message) => this.#record('warnings', message),
     })
     this.runId = call.runId
@@ -429,9 +430,14 @@ export class Execution implements ContextTarget {
     const schema = this.#call.schemas?.input
     if (atTime(this.nowMs, () => isLeftUnchanged(schema, input)))
       return { ...ending, type: 'continued', isUntransformed: true }
-    const { isParsed, sent = [this.#call.input] as const, example } = this.#inputOrigin
+    const { at, firstAt = at, isParsed, sent = [this.#call.input] as const, example } = this.#inputOrigin
     const sample = isParsed ? example : sent
-    parseStored('the input', schema, input, { at: this.nowMs, isParsed: true, ...(sample && { example: sample }) })
+    parseStored('the input', schema, input, {
+      at: this.nowMs,
+      firstAt,
+      isParsed: true,
+      ...(sample && { example: sample }),
+    })
     return ending
   }
 

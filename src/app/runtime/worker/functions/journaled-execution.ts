@@ -29,7 +29,7 @@ import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { isCancellation } from './handlers.js'
-import { mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
+import { findHiddenHandlers, mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
 import type { DeliveredOutcome } from './step-causes.js'
 
 /** A report takes no further turn once its turns have this size. */
@@ -236,6 +236,14 @@ export class JournaledExecution {
     const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
     execution.fault ??= fault ?? null
     return execution.fault === null
+  }
+
+  /** Returns the addresses of the handlers that patches keep from this run. All turns must be committed. */
+  async findHiddenHandlers(): Promise<string[]> {
+    const execution = this.#execution
+    if (execution.patches.pending.length === 0) return []
+    const turns = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+    return (await this.#runUserCode(() => findHiddenHandlers(this.#call, { execution, turns }, this.#pause))) ?? []
   }
 
   /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */

@@ -1,7 +1,10 @@
 import type { Handler } from '../../../model/entity/definition.js'
-import { type CallStack, isAbove, isSamePlace } from './call-stack.js'
+import { invalid } from '../../../model/workflow/graphs/graph.js'
+import type { CallStack } from './call-stack.js'
+import { countPlaces, PatchPlaces } from './patch-places.js'
 
-const PATCHED_CALL = /\bpatched\(\s*([^()]*?)\s*\)/g
+/** Begins the mark of the turn that has warned of a patch which stays false. */
+const HELD_BACK_MARK = '#heldBack:'
 
 /** What the patches need from the function's `Execution`. */
 interface PatchesDeps {
@@ -9,17 +12,8 @@ interface PatchesDeps {
   mark(name: string, liveAnswer: boolean): boolean
   /** Whether a step that an earlier turn asked for, in one of the functions at this place, is still open. */
   hasOpenStepAt(place: CallStack): boolean
+  isTurnLive(): boolean
   warn(message: string): void
-}
-
-/** A patch that the run has passed under older code. */
-interface OldPatch {
-  /** The places that have asked for it. A pass begins at the first. */
-  readonly places: CallStack[]
-  /** The places of the current pass. */
-  readonly passed: Set<CallStack>
-  /** How many places the function's own source has. Those in helpers show only when they are reached. */
-  readonly placesInSource: number
 }
 
 /**
@@ -35,7 +29,9 @@ export class Patches {
   readonly #handler: Handler
   readonly #deps: PatchesDeps
   readonly #applied: Set<string>
-  readonly #old = new Map<string, OldPatch>()
+  /** The patches that the run has passed under older code. */
+  readonly #old = new Map<string, PatchPlaces>()
+  readonly #heldBack = new Set<string>()
   readonly #callsInTurn = new Map<string, number>()
 
   /** The patches in `unmarked` are true from the start, although the journal does not say so. */
@@ -57,19 +53,21 @@ export class Patches {
 
   /** `placeOf` returns the caller's stack. It is called only in runs that are older than the patch. */
   isApplied(name: string, placeOf: () => CallStack): boolean {
-    const old = this.#old.get(name)
+    const places = this.#old.get(name)
     if (this.#applied.has(name)) {
-      if (old !== undefined) this.#warnOfNewPlace(name, old, placeOf())
+      if (places !== undefined) this.#expectKnownPlace(name, places, placeOf())
       return true
     }
-    const call = (this.#callsInTurn.get(name) ?? 0) + 1
-    this.#callsInTurn.set(name, call)
-    const mayApply = old === undefined || this.#beginsPass(old, placeOf())
-    if (this.#deps.mark(call === 1 ? name : `${name}#${call}`, mayApply)) {
-      this.#applied.add(name)
-      return true
+    if (places === undefined) {
+      if (this.#maybeApply(name, true)) return true
+      this.#old.set(name, new PatchPlaces(placeOf(), countPlaces(this.#handler, name)))
+      return false
     }
-    if (old === undefined) this.#addOld(name, placeOf())
+    const place = placeOf()
+    const visit = places.visit(place)
+    // A concurrent call of the same function, such as a handler, may be on its way to a place that is not known yet.
+    if (this.#maybeApply(name, visit === 'beginsPass' && !this.#deps.hasOpenStepAt(place))) return true
+    this.#maybeWarnOfDelay(name, visit !== 'continuesPass')
     return false
   }
 
@@ -79,41 +77,32 @@ export class Patches {
     for (const mark of marks) if (!mark.startsWith('#')) this.#applied.add(mark.split('#')[0]!)
   }
 
-  #addOld(name: string, place: CallStack): void {
-    this.#old.set(name, { places: [place], passed: new Set([place]), placesInSource: countPlaces(this.#handler, name) })
+  /** `isSafe` decides in a live turn. The mark counts the calls of the turn, because earlier ones may have returned false. */
+  #maybeApply(name: string, isSafe: boolean): boolean {
+    const call = (this.#callsInTurn.get(name) ?? 0) + 1
+    this.#callsInTurn.set(name, call)
+    const isApplied = this.#deps.mark(call === 1 ? name : `${name}#${call}`, isSafe)
+    if (isApplied) this.#applied.add(name)
+    return isApplied
   }
 
-  /** Notes the place, and returns whether the run has come back to the first one with no pass left unfinished. */
-  #beginsPass({ places, passed, placesInSource }: OldPatch, place: CallStack): boolean {
-    const known = places.find((each) => isSamePlace(each, place))
-    // The first iteration of a loop may have skipped the place at which the others begin.
-    if (known === undefined && isAbove(place, places[0]!)) {
-      places.unshift(place)
-      passed.clear()
-    } else if (known === undefined) places.push(place)
-    const isComplete = known === places[0] && passed.size >= Math.max(places.length, placesInSource)
-    if (isComplete) passed.clear()
-    passed.add(known ?? place)
-    // Concurrent calls of one function, such as a handler, may be in the middle of their own passes.
-    return isComplete && !this.#deps.hasOpenStepAt(place)
+  /** Warns once per round that a loop has not got the patch, because its author expects that it has. */
+  #maybeWarnOfDelay(name: string, isInLoop: boolean): void {
+    if (this.#heldBack.has(name) || !this.#deps.mark(HELD_BACK_MARK + name, isInLoop)) return
+    this.#heldBack.add(name)
+    const problem = `the patch ${name} is still false in a loop, because earlier work may need its old path`
+    const advice =
+      "if all its places belong to one iteration, ask once at that iteration's start, and await all its steps"
+    this.#deps.warn(`${problem}; ${advice}; otherwise raise the function's version`)
   }
 
-  #warnOfNewPlace(name: string, { places }: OldPatch, place: CallStack): void {
-    if (places.some((each) => isSamePlace(each, place))) return
-    places.push(place)
-    const problem = `the patch ${name} became true in a loop, and a helper has now asked for it in another place`
-    this.#deps.warn(
-      `${problem}; if that place completes the work of earlier iterations, check what they have left undone`,
-    )
+  /** Neither answer is safe at a place that earlier iterations have not reached, because it may finish their work. */
+  #expectKnownPlace(name: string, places: PatchPlaces, place: CallStack): void {
+    if (places.has(place)) return
+    const problem = `the patch ${name} became true in a loop, and is now asked for in another place, so it may be half applied`
+    const advice =
+      'decide there from your own data which items need the old path, or, if none do, use another name there'
+    if (this.#deps.isTurnLive()) throw invalid(`${problem}; ${advice}`)
+    places.visit(place)
   }
-}
-
-/** Counts the calls of `ctx.patched` for a name in a function's source. */
-function countPlaces(handler: Handler, name: string): number {
-  const names = [...String(handler).matchAll(PATCHED_CALL)].map(([, argument]) => argument!)
-  const literals = names.filter((each) => /^['"`]/.test(each) && each.slice(1, -1) === name)
-  if (literals.length > 0) return literals.length
-  // The name may be in a constant, so assume that it is the one that is used most.
-  const variables = names.filter((each) => !/^['"`]/.test(each))
-  return Math.max(0, ...variables.map((variable) => variables.filter((each) => each === variable).length))
 }

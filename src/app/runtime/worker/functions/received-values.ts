@@ -12,6 +12,8 @@ import { unwatched } from './nondeterminism.js'
 
 /** This much earlier, every part of a date and time is different. */
 const CLOCK_SHIFT_MS = 90_061_001
+/** The schema that accepted a value has read its host's clock, which may differ this much from the run's time. */
+const CLOCK_SKEW_MS_MAX = 60_000
 
 /**
  * Returns a copy of `stored` that passes the schema.
@@ -23,16 +25,30 @@ export function parseStored(what: string, schema: Schema | undefined, stored: un
   if (schema === undefined) return cloneRunValue(sent)
   const parse = () =>
     origin.isParsed ? checkParsed(what, schema, stored, origin.example) : parseAgain(what, schema, { sent, stored })
-  const parsed = atTime(origin.at, parse)
+  const { parsed, at } = parseWhenValid(origin, parse)
   if (isEqualValue(parsed, stored)) return cloneRunValue(stored)
   // A second result shows which fields depend on the time or on chance.
   let second: unknown
   try {
-    second = atTime(origin.at - CLOCK_SHIFT_MS, parse)
+    second = atTime(at - CLOCK_SHIFT_MS, parse)
   } catch {
-    second = atTime(origin.at, parse)
+    second = atTime(at, parse)
   }
   return cloneRunValue(repeatable(what, [parsed, second], stored))
+}
+
+/** Parses a value at the first of the times at which it may have been accepted, and returns that time too. */
+function parseWhenValid(origin: ValueOrigin, parse: () => unknown): { parsed: unknown; at: number } {
+  const times = [origin.at, origin.at + CLOCK_SKEW_MS_MAX, origin.at - CLOCK_SKEW_MS_MAX, origin.firstAt ?? []].flat()
+  const errors: unknown[] = []
+  for (const at of times) {
+    try {
+      return { parsed: atTime(at, parse), at }
+    } catch (error) {
+      errors.push(error)
+    }
+  }
+  throw errors[0]
 }
 
 /** Runs a schema with a clock that stands still. A date that had to be in the future must pass a year later too. */

@@ -25,8 +25,10 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
     load: (reference) => host.values.loadDecoded(reference, valueScopeOf(job), isWanted),
     store: async () => {},
   })
+  let hiddenHandlers: string[] = []
   try {
     await journaled.catchUp(start.entries)
+    if (journaled.execution.fault === null) hiddenHandlers = await journaled.findHiddenHandlers()
   } catch (error) {
     journaled.execution.fault ??= { type: 'threw', error }
   }
@@ -41,6 +43,7 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
   return {
     type: 'replayed',
     oldPatches: patches.old,
+    hiddenHandlers,
     published: bytes <= PUBLISHED_MAX.bytes ? published : [],
     hasNewHandler: listeners.differenceTo(handlers.active).missing.length > 0,
   }

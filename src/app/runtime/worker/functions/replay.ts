@@ -7,6 +7,7 @@
 
 import { isEqualValue } from '../../../model/entity/equality.js'
 import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
+import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import { type JournalEntry, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
 import type { Ending } from '../../../model/workflow/state/run.js'
@@ -56,6 +57,27 @@ export async function replay(call: FunctionCall, turns: readonly JournalTurn[], 
     if (trial.fault === null) return trial
   }
   return execution
+}
+
+/**
+ * Returns the addresses of the handlers that a run would have, had it not missed one of its patches. `execution` has
+ * replayed `turns`. A signal for which the old path has waited is left out, because that path reads it.
+ */
+export async function findHiddenHandlers(
+  call: FunctionCall,
+  { execution, turns }: { execution: Execution; turns: readonly JournalTurn[] },
+  pause: Pause,
+): Promise<string[]> {
+  const steps = turns.flatMap((turn) => turn.steps).filter(({ type }) => type === 'signal' || type === 'handler')
+  const known = new Set(steps.map(({ name }) => messageNameOf(name)))
+  for (const { target } of execution.handlers.active) known.add(target)
+  const hidden = new Set<string>()
+  for (const patch of execution.patches.pending) {
+    // The trial may diverge. It has still set the handlers up to that point.
+    const trial = await replaySkippingRefusals(call, { turns, unmarkedPatches: [patch] }, pause)
+    for (const spec of trial.handlers.active) if (!known.has(spec.target)) hidden.add(addressOfWait(spec))
+  }
+  return [...hidden].sort()
 }
 
 /** Whether `replay` might succeed where `replayTurns` has left this execution with a fault. */

@@ -71,6 +71,17 @@ describe('a new handler', () => {
       expect(graph).toMatchObject({ status: 'running', published: { isPaused: true } })
     }))
 
+  it('that a patch hides from a run refuses its signals, until the patch is removed as the error says', () =>
+    withPlan(nothing, async ({ run, cluster, deploy, billed }) => {
+      await deploy((ctx, account) => ctx.patched('pause') && pausable(ctx, account))
+      await graphWhen(cluster, run, ({ status, warnings }) => warnings !== undefined || status !== 'running')
+      expect(await errorOf(run.signal('pause'))).toMatch(/^NOT_WAITING.*signal pause is behind a patch.*outside/)
+      await deploy(pausable)
+      await cluster.clock.sleep('2s')
+      await run.signal('pause')
+      expect(await billed()).toBe(0)
+    }))
+
   it('takes a signal ahead of a later timer, if both were waiting for a worker', () =>
     withHost([ownerOf(planOf(nothing))], async ({ app, cluster, addHost }) => {
       const worker = await addHost([workerOf(planOf(nothing))])
@@ -275,6 +286,21 @@ describe('a schema', () => {
       expect(await run.result()).toBe(7)
     })
   })
+
+  it('lets later rounds keep a date that had to be in the future at the start', () =>
+    withHost([ownerOf(planOf(nothing))], async ({ app, cluster, addHost }) => {
+      const input = z.object({ startsAt: z.number(), round: z.number() })
+      const future = input.refine(({ startsAt }) => startsAt > Date.now())
+      const plan = workflow('plan', { shards: 1, input: future }, async (ctx, { startsAt, round }) => {
+        await ctx.sleep('month', '10m')
+        return round === 2 ? 'ended' : ctx.continueAsNew({ startsAt, round: round + 1 })
+      })
+      // The owner has no schema, because it would read the real clock.
+      await addHost([workerOf(plan)])
+      const run = await app.start('plan', { startsAt: cluster.clock.now() + 60_000, round: 0 })
+      for (let round = 0; round < 3; round++) await cluster.clock.sleep('2s').then(() => cluster.skip('10m'))
+      expect(await run.result()).toBe('ended')
+    }))
 
   it("of a child's output applies to a result that an earlier release has stored", () => {
     const releaseOf = (output: z.ZodType) => {

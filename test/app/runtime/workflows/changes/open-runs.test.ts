@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import type { App } from '../../../../../src/app/index.js'
 import type { RowKey } from '../../../../../src/app/model/entity/rows.js'
+import { readTail } from '../../../../../src/app/runtime/base/log.js'
 import { withHost } from '../fixtures.js'
 import { leaveOpen, planOf } from './open-runs.js'
 
@@ -37,6 +38,9 @@ it.each(RELEASES)('the runs that 0.4.0 has left open finish correctly under %s',
     // The first client has the same id as in that simulation, so its calls would look like retries.
     const app = await cluster.app({ name: 'test' })
     expect(await finishRuns(app)).toEqual([expected, expected])
+    // 0.4.0 would misread the new turns, and refuses any other format than its own.
+    const { tail } = await readTail(db, { shard: { app: 'test', type: 'plan', number: 0 }, id: 'round-0' })
+    expect(tail?.snapshot.schemaVersion).toBeGreaterThan(5)
   }),
 )
 

@@ -122,6 +122,32 @@ describe('a signal that comes before the ending is committed', () => {
     ))
 })
 
+describe('a debounce with a handler, which gets a signal during its last step,', () => {
+  const withLateSignal = (removesHandler: boolean, check: (entries: unknown, warnings: unknown) => void) => {
+    const main = workflow('main', { shards: 1 }, async (ctx) => {
+      const items: unknown[] = []
+      const remove = ctx.onSignal('item', (item) => items.push(item))
+      await ctx.sleep('quiet', IDLE_MS)
+      if (removesHandler) remove()
+      await Promise.all([record(ctx, ...items), ctx.child(forever, undefined, { id: `child-${items[0]}` })])
+    })
+    return withHost([main, forever, Ledger], async ({ app, cluster }) => {
+      await app.start(main, undefined, withItem(1))
+      await cluster.clock.sleep('1s')
+      await app.start(main, undefined, withItem(2))
+      await app.getRun(forever, 'child-1').signal('end')
+      await cluster.clock.sleep('2s')
+      check(await app.entity(Ledger, 'ann').query('entries'), (await app.getRun(main, 'ann').graph()).warnings)
+    })
+  }
+
+  it('has a warning', () =>
+    withLateSignal(false, (_, warnings) => expect(String(warnings)).toMatch(/item.*last step.*remove the handler/)))
+
+  it('passes the signal on if it follows that warning', () =>
+    withLateSignal(true, (entries, warnings) => expect([entries, warnings]).toEqual([[1, 2], undefined])))
+})
+
 describe('a successor', () => {
   /** Takes one item, and ends a second later. */
   const once = workflow('once', { shards: 1, input: z.string().min(1) }, async (ctx, input) => {
