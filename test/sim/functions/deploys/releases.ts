@@ -27,7 +27,7 @@ export const FIRST_RELEASE: Release = { code: 'old' }
 
 /** Returns the releases that follow the first. The last one must be able to continue every run. */
 export function releasesOf(story: Story, random: SeededRandom): Release[] {
-  const changed: Release = { code: random.pick(['patch', 'patch', 'version'] as const) }
+  const changed: Release = { code: random.pick(['patch', 'version'] as const) }
   if (story === 'a forgotten patch') return [{ code: 'unguarded' }, { code: 'patch' }]
   if (story === 'a needless rollback') return [changed, FIRST_RELEASE, changed]
   return random.pick([
