@@ -1,5 +1,6 @@
 /** What the indexes of tables and of entities share: their names, the values that can be keys, and their queries. */
-import { expectOptions, invalidArgument } from './arguments.js'
+import { expectOptions, formatArgument, invalidArgument } from './arguments.js'
+import { HoldfastError } from './errors.js'
 import type { Key } from './ids.js'
 import { encodeTuple, type TupleElement } from './tuple.js'
 
@@ -21,6 +22,14 @@ export interface AnyQuery {
 export interface BoundedSpan {
   readonly start: Key
   readonly end: Key
+}
+
+/** A string with half of a surrogate pair has no UTF-8 form, so it cannot be a key. Cutting an emoji leaves one. */
+export class IllFormedTextError extends HoldfastError {
+  constructor(field: string, text: string) {
+    const problem = `the field ${field} is ${formatArgument(text)}, which has half of a surrogate pair`
+    super('INVALID_ARGUMENT', `${problem}; expected whole characters, as toWellFormed() returns them`)
+  }
 }
 
 /** Validates the name of a table or an index. */
@@ -50,6 +59,7 @@ export function keyValues(fields: readonly string[], values: unknown, { isPrefix
   return Array.from(values, (value: unknown, at) => {
     const element = isDate(value) ? value.getTime() : value
     if (isKeyElement(element)) return element
+    if (typeof value === 'string') throw new IllFormedTextError(fields[at]!, value)
     throw invalidArgument(
       `the field ${fields[at]}`,
       value,

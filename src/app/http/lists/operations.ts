@@ -7,7 +7,7 @@
 import { onAbort } from '../../../common/base/abort.js'
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { AnyQuery } from '../../../common/base/index-keys.js'
+import { type AnyQuery, IllFormedTextError } from '../../../common/base/index-keys.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
@@ -163,6 +163,8 @@ function callListFunction<T>(
   } catch (error) {
     if (error instanceof RejectedError || (error instanceof HoldfastError && error.code === 'UNAUTHENTICATED'))
       throw error
+    // Any client can send such a text, and `z.string()` accepts it, so it is not a bug of the app.
+    if (error instanceof IllFormedTextError) throw error
     throw new HoldfastError('COMMAND_FAILED', `${description} failed: ${messageOf(error)}`, { cause: error })
   }
 }

@@ -196,6 +196,7 @@ describe.each(Object.keys(TRANSPORTS))('%s', (transport) => {
     ["the client's own bounds", { page: { start: [] } }, 'INVALID_ARGUMENT'],
     ["the client's own limit", { page: { limit: 500 } }, 'INVALID_ARGUMENT'],
     ['an argument without a schema', { args: ['able'] }, 'INVALID_ARGUMENT'],
+    ['a search for half of an emoji', { name: 'tenants', args: ['\ud83d'] }, 'INVALID_ARGUMENT'],
     ['a missing argument', { name: 'chosen' }, 'INVALID_ARGUMENT'],
     ['an argument that authorize denies', { name: 'chosen', args: ['able'] }, 'PERMISSION_DENIED'],
   ])('refuses %s', async (_what, query, code) => {
