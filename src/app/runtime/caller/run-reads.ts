@@ -23,7 +23,8 @@ export async function awaitAnswer(
 ): Promise<unknown> {
   const unknown = (reason: string, cause?: unknown) => {
     const problem = `${request.type}/${request.id} has the update, but its answer did not arrive: ${reason}`
-    const advice = 'check that the function has a handler for it; with an idempotencyKey, the call is safe to repeat'
+    const causes = 'the run is not stuck, that a host has its version, and that the function has a handler for it'
+    const advice = `check that ${causes}; with an idempotencyKey, the call is safe to repeat`
     return new HoldfastError('OUTCOME_UNKNOWN', `${problem}; ${advice}`, { cause })
   }
   let end = () => {}

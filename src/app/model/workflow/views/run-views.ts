@@ -75,7 +75,7 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
 function stuckReasonOf(workflow: string, id: string, run: RunState): string | null {
   const node = indexOf(run).find('mayNeedRepair', ({ status }) => status === 'stuck')
   if (node !== undefined && isFunctionNode(run, node))
-    return `the function of ${id} is stuck until you retry or restart the run, or fix its code: ${node.error}`
+    return `the function of ${id} is stuck until you fix its code, retry the run, or restart it, which repeats steps: ${node.error}`
   if (node !== undefined) return `${node.name} of ${id} is stuck: ${node.error}`
   const overdue = indexOf(run).find('mayNeedRepair', isOverdue)
   if (overdue !== undefined) return `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`
