@@ -165,7 +165,10 @@ export function changeRunCommands(context: Context): Command[] {
     runOrAllCommand('restart', 'run a step and all later ones again, or start a failed run over', 'check')
       .argument('[step]', "the step (default: the first of the function's round), or a graph's restart input")
       .argument('[value]', 'the value of the restart input, as JSON')
-      .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
+      .option(
+        '--force',
+        'also repeat entity commands, transactions, child runs, steps started with this one, and the work of a diverged run',
+      )
       .action(repair('restart', (target, step, value, { force }) => target.restart(step, { value, force }))),
     runOrAllCommand('complete', 'set the result of a failed step without running it', 'notify true')
       .argument('<step>', 'the name of the step')

@@ -134,8 +134,13 @@ describe('after a host has started with changed code', () => {
     expect(page).not.toContain('id=free')
   })
 
-  it('restart --all --diverged takes them to the new code', async () => {
-    expect((await holdfast('restart plan charge --all --diverged')).out).toBe('2 restarted\n')
+  it('restart --all --diverged does not charge them again', async () => {
+    const { err } = await holdfast('restart plan charge --all --diverged')
+    expect(err).toMatch(/0 runs of plan were restarted.*would repeat charge.*--force/s)
+  })
+
+  it('with --force, that takes them to the new code', async () => {
+    expect((await holdfast('restart plan charge --all --diverged --force')).out).toBe('2 restarted\n')
     await expect.poll(() => app.listRuns({ workflow: 'plan' }).counts()).toMatchObject({ running: 3, diverged: 0 })
   })
 })

@@ -9,7 +9,7 @@ const RUNS_SHOWN = 3
 const PREVENTION =
   "Unless a line above says otherwise, guard the change with ctx.patched, or raise the function's version, which keeps open runs on their release"
 const REPAIR =
-  'runs that diverge become stuck: a rollback or a fix of the code heals them, or `holdfast workflow restart --all --diverged` takes them back to the first recorded step that differs'
+  'runs that diverge become stuck: a rollback or a fix of the code heals them, and a restart repeats their steps'
 
 /**
  * Returns warnings about the runs that the release may leave stuck.

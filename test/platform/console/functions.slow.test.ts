@@ -178,6 +178,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     const status = async () => (await app.getRun('order', 'old').graph()).status
     await page.getByText('Restart…').click()
     await page.getByLabel('Step to restart from').fill('charge')
+    await page.getByLabel('the steps of a diverged run').check()
     await page.locator('#restart').getByLabel("This can't be undone").first().check()
     await screenshot('restart')
     await expect.poll(status, LONG_WAIT).toBe('stuck')

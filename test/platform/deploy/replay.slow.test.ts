@@ -62,7 +62,7 @@ describe('a release that would break an open run', () => {
       const error = await errorOf(platform.deploy(release(pay)))
       expect(error).toMatch(/^FAILED_PRECONDITION.*breaks 1 of the 1 runs that were replayed \(1 open\)/)
       expect(error).toMatch(/order\/a: .*has the inline step charge, but the code asks for the inline step pay\n/)
-      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*rollback.*restart --all --diverged/)
+      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*rollback.*a restart repeats their steps/)
       expect([(await platform.status()).release, await finish('a')]).toEqual([1, 'charged'])
     }))
 
@@ -76,7 +76,7 @@ describe('a release that would break an open run', () => {
     withShop(charge, async ({ platform, app, finish }) => {
       const { warnings } = await platform.deploy(release(pay), { allowDivergence: true })
       expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*rollback.*restart/s)])
-      await app.getRun('order', 'a').restart()
+      await app.getRun('order', 'a').restart({ force: true })
       expect(await finish('a')).toBe('paid')
     }))
 

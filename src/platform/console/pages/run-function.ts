@@ -126,7 +126,7 @@ export function restartMenu({ status, endingAs, parent }: RunGraph, params: Para
 <form method="post" action="${urlOf(PATHS.run, { ...params, action: 'restart' })}">
 <input name="name" list="step-names" aria-label="Step to restart from" placeholder="Step, or empty for all">
 <datalist id="step-names">${names}</datalist>
-<label><input type="checkbox" name="force"> Also repeat entity commands, transactions, child runs, and steps that started together with it</label>
+<label><input type="checkbox" name="force"> Also repeat entity commands, transactions, child runs, steps that started together with it, and the steps of a diverged run</label>
 <label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
 }
 

@@ -120,7 +120,7 @@ describe('an open run is stuck and shows the difference, until a rollback, after
     withHost([orderOf(original), echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf(changed)])
       const error = await errorOf(run.result())
-      expect(error).toMatch(/^STUCK.*until you retry.*has diverged.*ctx.patched/)
+      expect(error).toMatch(/^STUCK.*until you fix its code.*has diverged.*ctx.patched/)
       expect(error).toMatch(difference)
       await scenario.hosts[0]!.restart({ modules: [orderOf(original), echo] })
       await run.retry()

@@ -72,10 +72,20 @@ describe('a run that new code cannot replay', () => {
       expect(await countsOf(scenario)).toMatchObject({ diverged: 1 })
     }))
 
+  it.each([undefined, 'discount'])('does not repeat its step in a restart from %s without force', (step) =>
+    withRuns(1, original, async (scenario) => {
+      await deploy(scenario, renamed)
+      const error = await errorOf(scenario.app.getRun(original, 's0').restart(step))
+      expect(error).toMatch(/^INVALID_STATE.*would repeat discount,.*roll the code back.*--force/)
+    }),
+  )
+
   it('loses its mark with a restart of all diverged runs', () =>
     withRuns(11, original, async (scenario) => {
       await deploy(scenario, renamed)
-      expect(await scenario.app.listRuns({ workflow: original, diverged: true }).restart()).toBe(2)
+      expect(
+        await scenario.app.listRuns({ workflow: original, diverged: true }).restart(undefined, { force: true }),
+      ).toBe(2)
       await scenario.cluster.clock.sleep('1s')
       expect(await countsOf(scenario)).toMatchObject({ running: 11, diverged: 0 })
     }))

@@ -153,7 +153,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * @throws RejectedError `INVALID_STATE` if a graph's task has not ended, if one of those steps is a running command or
    * child, or if one of them has a compensation and may have taken effect. Without `force`, also if a task or inline step
    * would be aborted, or if an entity command, a transaction, a child run, or work that was asked for together with
-   * `step` would be repeated. `TOO_MANY_RESTARTS` after ten restarts in one round.
+   * `step` would be repeated, or any work of a diverged run. `TOO_MANY_RESTARTS` after ten restarts in one round.
    */
   restart(step?: string, options?: RestartRunOptions): Promise<void>
   /** Restarts the run without naming a step, as in `run.restart({ force: true })`. */

@@ -95,7 +95,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     }
     withdrawnNumbers.push(number)
     const hadNoEffect = (error ?? cancelled)?.mayHaveBeenApplied === false
-    if (!hadNoEffect && needsForce(withdrawnStep, besideStep.has(name))) repeated.push(name)
+    if (!hadNoEffect && needsForce(run, withdrawnStep, besideStep.has(name))) repeated.push(name)
     if (hasOutput) writers.push(name)
   }
 
@@ -145,9 +145,13 @@ function forgottenSignalOf(
  * - A command, a child or a transaction always needs it, because it otherwise happens exactly once.
  * - A task or an inline step may run more than once anyway, and needs it only if it `isBesideStep`. Say that one turn
  *   asked for A and B, and the operator restarts from A. B then runs again too, which the operator may not expect.
+ * - In a diverged run, every step with an effect needs it. There the operator wants the run to go on, and not its work to
+ *   be repeated: a payment whose step was only renamed would be made twice.
  */
-export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
+export function needsForce(run: FunctionRun, step: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
+  const { type, isTransaction } = step
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
+  if (run.function.hasDiverged) return true
   return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
 }
 

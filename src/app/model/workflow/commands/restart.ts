@@ -46,7 +46,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   for (const node of kept) expectOutcomeKept(node)
   for (const node of kept.filter(isActionNode)) expectLossKept(node, plan)
   if (force !== true) expectNoForgottenSignal(plan)
-  if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
+  if (force !== true) expectNoRepeatedEffect(run, plan, withdrawn)
   for (const node of withdrawn) discardIntent(ctx, run, node)
   // The new steps will have the same names, so readers of the run's output must first discard what the withdrawn steps
   // wrote.
@@ -146,19 +146,23 @@ function expectLossKept({ name, lostRace }: ActionNode, { firstEntry }: RestartP
   throw rejection('INVALID_STATE', `${problem}; restart from a step after the race, or cancel the run`)
 }
 
-function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
+function expectNoRepeatedEffect(run: FunctionRun, plan: RestartPlan, withdrawn: readonly NodeState[]): void {
+  const { step, askedAfter, repeated } = plan
   // A step is *beside* the one that the operator has named if the same turn asked for both. Each turn receives one
   // outcome, so that is the case if both were asked for after the same step.
   const isBesideStep = (node: NodeState) =>
     step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
   const repeatedInState = withdrawn.filter(
-    (node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)),
+    (node) => mayHaveHadEffect(node) && needsForce(run, node.spec, isBesideStep(node)),
   )
   const names = [...new Set([...repeated, ...repeatedInState.map(({ name }) => name)])]
   if (names.length === 0) return
   const list = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ' and more' : '')
   const problem = `the restart would repeat ${list}, which may have taken effect and was not undone`
-  throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
+  const advice = run.function.hasDiverged
+    ? 'roll the code back, or guard its change with ctx.patched'
+    : 'restart from a later step'
+  throw rejection('INVALID_STATE', `${problem}; ${advice}, or confirm with { force: true } or --force`)
 }
 
 function expectNoForgottenSignal({ firstForgotten }: RestartPlan): void {
