@@ -24,7 +24,7 @@ const { OmissionsReporter } = await importSupport('omissions-reporter.js')
 
 // Node 20 reads the certificates of this variable whenever it starts, which can triple its start-up time, and the tests
 // start many processes. Outside the full tier, only test/packages uses the network, and it restores the variable.
-const extraCerts = { NODE_EXTRA_CA_CERTS: '', HOLDFAST_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' }
+const extraCerts = { NODE_EXTRA_CA_CERTS: '', TEST_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' }
 
 const settings = {
   env: { HOLDFAST_TIER: tier, ...(tier !== 'full' && extraCerts) },

@@ -48,6 +48,6 @@ prepare_machine() {
 
   # With this variable, the npm scripts of the stages do not build again.
   npm run -s build || exit
-  HOLDFAST_BUILT_CHECKOUT=$(pwd -P)
-  export HOLDFAST_BUILT_CHECKOUT
+  CI_BUILT_CHECKOUT=$(pwd -P)
+  export CI_BUILT_CHECKOUT
 }

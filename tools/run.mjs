@@ -214,7 +214,7 @@ if (task === undefined) {
   process.exit(2)
 }
 // The CI scripts build once. Another build would replace files under the stages that run at the same time.
-if (process.env.HOLDFAST_BUILT_CHECKOUT !== root) {
+if (process.env.CI_BUILT_CHECKOUT !== root) {
   await withLock(join(root, 'dist', '.lock'), async () => {
     await install(root)
     await build(root)

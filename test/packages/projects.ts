@@ -30,7 +30,7 @@ export class Project extends ProjectFolder {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !isFromCheckout(name))),
       PATH: [join(this.path, 'node_modules', '.bin'), process.env.PATH].join(delimiter),
       // The registry may need these certificates, which vitest.config.js hides from other tests.
-      NODE_EXTRA_CA_CERTS: process.env.HOLDFAST_EXTRA_CA_CERTS ?? process.env.NODE_EXTRA_CA_CERTS,
+      NODE_EXTRA_CA_CERTS: process.env.TEST_EXTRA_CA_CERTS ?? process.env.NODE_EXTRA_CA_CERTS,
       npm_config_prefer_offline: 'true',
       npm_config_audit: 'false',
       npm_config_fund: 'false',
