@@ -169,7 +169,7 @@ describe.sequential('an app on two runners', () => {
       out: expect.stringContaining('replayed 1 of 1 open runs'),
       err: expect.stringMatching(difference),
     })
-    expect(await cli('workflow restart order/o-1 charge')).toMatchObject({ exit: 0 })
+    expect(await cli('workflow restart order/o-1 charge --force')).toMatchObject({ exit: 0 })
     await run.signal('go', 'now')
     expect(await run.result()).toBe('pay now')
   })

@@ -116,10 +116,10 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
       .toMatchObject({ step: 'approval#2', value: 2 })
   })
 
-  it('lists the signals that an ended run has discarded', async () => {
+  it('lists the signals that an ended run has not read', async () => {
     await app.getRun(support, 'ann').terminate()
     await visit('support', 'ann')
-    expect(await text('#section-discarded-signals')).toContain('"in a hurry"')
+    expect(await text('#section-unread-signals')).toContain('"in a hurry"')
   })
 
   it('sends an update, and shows its answer and the published values', async () => {
@@ -174,14 +174,11 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
   })
 
   it('restarts the diverged run with the new code', async () => {
-    // A run cannot be restarted during one of its automatic attempts. They end when the check of open runs marks it.
-    const status = async () => (await app.getRun('order', 'old').graph()).status
     await page.getByText('Restart…').click()
     await page.getByLabel('Step to restart from').fill('charge')
     await page.getByLabel('the steps of a diverged run').check()
     await page.locator('#restart').getByLabel("This can't be undone").first().check()
     await screenshot('restart')
-    await expect.poll(status, LONG_WAIT).toBe('stuck')
     await click('button', 'Restart run')
     expect(await text()).toContain('Restarted from charge.')
     await live('#status').toBe('completed')
