@@ -280,8 +280,10 @@ describe('a suspended function', () => {
         heal()
         second.crash()
         await cluster.clock.sleep(5_000)
+        // The check of open runs calls the function too, whenever the workers change.
+        const earlierCalls = { ...calls }
         for (const more of [true, false]) await run.signal('more', more)
-        expect([await run.result(), calls]).toEqual([['second', 'first'], { first: 1, second: 1 }])
+        expect([await run.result(), calls]).toEqual([['second', 'first'], earlierCalls])
       },
     ))
 
