@@ -89,7 +89,7 @@ describe('over HTTP', () => {
   it.each([
     ['retry', { step: 'charge' }, 'stuck'],
     ['complete', { step: 'charge', value: 0 }, 'completed'],
-    ['restart', {}, 'running'],
+    ['restart', { force: true }, 'running'],
     ['cancel', {}, 'cancelled'],
     ['terminate', {}, 'terminated'],
   ])('POST %s', async (operation, body, status) => {
