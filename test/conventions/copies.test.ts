@@ -54,6 +54,7 @@ const UNBRANDED_CLASSES = {
     'FencedError',
     'HostLink',
     'HttpError',
+    'IllFormedTextError',
     'IndexNotReadyError',
     'LogTrimmedError',
     'ReceiverFullError',

@@ -32,6 +32,7 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
 const SETTLE_TIMEOUT_MS = 40_000
 const EXPECTED_LINES = [
   /^(info|warn): .* failed, attempt \d/,
+  /^warn: the run .* is stuck at /,
   /^warn: consumer .*dead-lettered/,
   /^warn: task .*(when it had timed out|ignores ctx.signal|after its host had closed)/,
   /^warn: a task of .* succeeded, but the result/,
