@@ -67,7 +67,7 @@ export function queryBoundsOf(
   return isReversed ? { start: [...prefix, start], end: [...prefix, start] } : query
 }
 
-/** A missing value is refused, because ignoring it would show more rows than the author has meant to. */
+/** Refuses a bound that is undefined. Treating it as an open end would show more rows than the author intended. */
 function rangeOf(bounds: unknown): { readonly start?: unknown; readonly end?: unknown } {
   const isObject = typeof bounds === 'object' && bounds !== null && Object.getPrototypeOf(bounds) === Object.prototype
   if (isObject) {

@@ -708,7 +708,7 @@ export interface JournalStep {
 export interface JournalTurn {
   /** The value of `ctx.nowMs`. */
   readonly at: number
-  /** Missing in the first turn, which calls the function, and in one that only tells the run of changed handlers. */
+  /** The result that the function has received. The first turn has none, nor has one that only changes handlers. */
   readonly outcome?: JournalOutcome
   /** The steps that the function asked for. A replay does not compare those of the type `handler`. */
   readonly steps: readonly JournalStep[]
