@@ -13,6 +13,6 @@ edits:
           const finish = (action: () => void) => {
   - file: src/app/runtime/owner/shard.ts
     text: |-
-      retryTransient(this.host.ports, isOwned, () => read().catch(rethrowExpiredScan))
+      retryTransient(this.host.ports, isWanted, () => read().catch(rethrowExpiredScan))
     replacement: |-
-      retryTransient(this.host.ports, isOwned, (attempt) => ((attempt === 0 && earlyRead) || read()).catch(rethrowExpiredScan))
+      retryTransient(this.host.ports, isWanted, (attempt) => ((attempt === 0 && earlyRead) || read()).catch(rethrowExpiredScan))

@@ -243,12 +243,13 @@ export class ShardOwner implements LocalHost, ShardHost {
    */
   #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {
     if (slot.shard !== null) return slot.shard
-    slot.incoming ??= new IncomingHandover(this, slot.key, () => {
+    slot.incoming ??= new IncomingHandover(this, slot.key, (prepared) => {
       slot.incoming = null
       if (this.router.hostOf(slot.key.type, slot.key.number) !== this) return null
       this.#claims++
       slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${this.#claims}`)
-      slot.shard.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
+      const delayMs = Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs())
+      slot.shard.claim(delayMs, delayMs === 0 ? prepared : null)
       this.shards.add(slot.shard)
       return slot.shard
     })

@@ -57,12 +57,13 @@ export class Fence {
 
   /**
    * Takes ownership of the shard by rewriting its record. If a host with a higher `version` of the entity type has
-   * claimed the shard before, `mayClaim` decides whether this host takes it nevertheless.
+   * claimed the shard before, `mayClaim` decides whether this host takes it nevertheless. `lastRead` may be outdated,
+   * which costs one more attempt.
    *
    * @throws FencedError if the record keeps changing, or `mayClaim` returns false.
    */
-  async claim(mayClaim: (claimedVersion: number) => boolean): Promise<void> {
-    let found = await this.readRecord()
+  async claim(lastRead: Entry<ShardRecord> | undefined, mayClaim: (claimedVersion: number) => boolean): Promise<void> {
+    let found = lastRead
     for (let attempt = 0; attempt < CLAIM_ATTEMPTS_MAX && !this.hasEnded; attempt++) {
       const claimedVersion = found?.value.schemaVersion ?? 1
       if (claimedVersion > this.#schemaVersion && !mayClaim(claimedVersion)) break

@@ -6,9 +6,10 @@
  * old host.
  */
 import type { Clock } from '../../../common/base/ports.js'
-import { keys, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
+import type { ShardKey } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
 import type { HostLink } from '../routing/link.js'
+import type { PreparedClaim } from './ownership-checker.js'
 import type { Shard, ShardHost } from './shard.js'
 
 /** The time allowed for the next host to load each entity. That host may have just started, and still be slow. */
@@ -92,17 +93,27 @@ export class OutgoingHandovers {
  * that owner until it does so or stops responding.
  */
 export class IncomingHandover {
-  readonly #claim: () => Shard | null
+  readonly #claim: (prepared: PreparedClaim | null) => Shard | null
   #owner: HostLink | null = null
   readonly #waiting: [HostRequest, Respond][] = []
   #isFinished = false
+  /** Set only if there was no owner to wait for, so that what has been read is still current. */
+  #prepared: PreparedClaim | null = null
 
   /** `claim` is called once. It returns null if the shard is no longer assigned to this host. */
-  constructor({ ports, router }: ShardHost, key: ShardKey, claim: () => Shard | null) {
+  constructor(
+    { ownership, router }: ShardHost,
+    key: ShardKey,
+    claim: (prepared: PreparedClaim | null) => Shard | null,
+  ) {
     this.#claim = claim
-    ports.db.get<ShardRecord>(keys.shardRecord(key), READ_OPTIONS).then((record) => {
+    ownership.prepareClaim(key, READ_OPTIONS).then((prepared) => {
+      const record = prepared.record?.value
       this.#owner = record === undefined ? null : router.responsiveLink(hostOfClaim(record.claimId))
-      if (this.#owner === null) return this.#finish()
+      if (this.#owner === null) {
+        this.#prepared = prepared
+        return this.#finish()
+      }
       this.#owner.requestRelease(key, this.#finish)
       for (const [request, respond] of this.#waiting.splice(0)) this.serve(request, respond)
     }, this.#finish)
@@ -119,7 +130,7 @@ export class IncomingHandover {
   readonly #finish = (): void => {
     if (this.#isFinished) return
     this.#isFinished = true
-    const shard = this.#claim()
+    const shard = this.#claim(this.#prepared)
     for (const [request, respond] of this.#waiting.splice(0)) {
       if (shard === null || shard.phase === 'ended') respond(unavailable('the shard is moving to another host'))
       else shard.serve(request, respond)

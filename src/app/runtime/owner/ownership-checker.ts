@@ -1,3 +1,4 @@
+import type { CallOptions, Entry } from '../../../client/types.js'
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { coalesced, growingTimeout, retryTransient } from '../base/timing.js'
@@ -7,6 +8,12 @@ import type { ShardServices } from './services.js'
 
 /** A multi-shard read is as slow as its slowest range. After this timeout, each shard record is read separately. */
 const SHARED_READ_OPTIONS = { timeout: 500 }
+
+/** What a host reads just before it claims a shard. */
+export interface PreparedClaim {
+  /** Undefined if the shard has never been claimed. */
+  readonly record: Entry<ShardRecord> | undefined
+}
 
 /**
  * Makes queries from memory linearizable, by confirming that no other host has committed to the shard. Like ReadIndex
@@ -32,10 +39,18 @@ export class OwnershipChecker {
     this.#epochKey = keys.epoch(directory.app)
   }
 
-  /** @throws AppDeletedError */
-  expectAppExists(): Promise<void> {
-    const check = async () => this.#directory.incarnation?.expectCurrent()
-    return retryTransient(this.#ports, () => !this.isClosed, check)
+  /**
+   * Reads a shard's record, and checks that its app exists. That check only avoids writing a record into a deleted app.
+   * It is `announceClaim` that reliably stops the hosts of such an app.
+   *
+   * @throws AppDeletedError
+   */
+  async prepareClaim(shard: ShardKey, options: CallOptions): Promise<PreparedClaim> {
+    const [record] = await Promise.all([
+      this.#ports.db.getEntry<ShardRecord>(keys.shardRecord(shard), options),
+      this.#directory.incarnation?.expectCurrent(options),
+    ])
+    return { record }
   }
 
   /** Rewrites the epoch row, unless the app has been deleted. Resolves after a write that started after this call. */

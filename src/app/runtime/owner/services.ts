@@ -70,6 +70,8 @@ export interface ShardServices {
   readonly isPaused: boolean
   /** Only moves forward. Entities take steps only while it is 'owned'; 'releasing' waits for the last batch. */
   readonly phase: 'claiming' | 'owned' | 'releasing' | 'ended'
+  /** Lets a read that has started in the phase 'claiming' wait for the end of that phase. */
+  readonly claimSettled: Promise<void>
   /**
    * Ends the claim, drops unsent writes, and makes the callers of outstanding requests retry. This is the safe response
    * to any unexpected error, because the next claim starts from the store. `error` is null for a voluntary release.

@@ -26,7 +26,7 @@ import {
   requestBytes,
   unavailable,
 } from '../base/messages.js'
-import { retryTransient } from '../base/timing.js'
+import { growingTimeout, retryTransient } from '../base/timing.js'
 import { Activation, type LoadPriority, type ParentShard } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
 import type { ShardDriver } from './driver.js'
@@ -40,7 +40,7 @@ import { ShardIndexes } from './indexes/shard-indexes.js'
 import { Ticker } from './live/ticker.js'
 import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
-import type { OwnershipChecker } from './ownership-checker.js'
+import type { OwnershipChecker, PreparedClaim } from './ownership-checker.js'
 import { PresenceSweeper } from './presence/sweeper.js'
 import { serveRequest } from './requests.js'
 import type { HostServices, ReadCallbacks } from './services.js'
@@ -80,6 +80,7 @@ export class Shard implements ParentShard {
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
   phase: ParentShard['phase'] = 'claiming'
+  claimSettled: Promise<void> = Promise.resolve()
   /** Entities with a step in the batch that was just committed. */
   justCommitted = new Set<Activation>()
   /**
@@ -100,6 +101,7 @@ export class Shard implements ParentShard {
   /** Every entity that is stored but not in memory was created at or before this time. */
   #unloadedCreatedByMs = Number.POSITIVE_INFINITY
   #claimedAtMs = Number.POSITIVE_INFINITY
+  #hasFencedOthers = false
   #readsInFlight = 0
   #isLoadingDueEntity = false
   /** The number of calls and queries that have been admitted but not answered. */
@@ -130,26 +132,31 @@ export class Shard implements ParentShard {
   }
 
   /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
-  claim(delayMs: number): void {
-    const claim = async () => {
-      // This early check only avoids writing a shard record into a deleted app. It is `announceClaim` that reliably
-      // stops the hosts of such an app.
-      await this.host.ownership.expectAppExists()
-      await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
-      await this.host.ownership.announceClaim()
-      if (this.indexes.isCatalogOutdated) await this.indexes.refreshCatalog()
-      if (this.phase !== 'claiming') return
-      this.phase = 'owned'
-      this.#claimedAtMs = this.nowMs()
-      this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
-      this.indexes.followCatalog()
-      this.#startReads()
-      this.scheduleFromTimerIndex()
-      this.failures.load((id, options) => this.#recheckFailures(id, options))
-      if (!this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
-      this.driver?.start()
-    }
-    this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
+  claim(delayMs: number, prepared: PreparedClaim | null): void {
+    this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => {
+      this.claimSettled = this.#claim(prepared).catch(this.end)
+    })
+  }
+
+  async #claim(prepared: PreparedClaim | null): Promise<void> {
+    const { ownership, ports } = this.host
+    const prepare = (attempt: number) => ownership.prepareClaim(this.key, growingTimeout(attempt))
+    const { record } = prepared ?? (await retryTransient(ports, () => !this.fence.hasEnded, prepare))
+    await this.fence.claim(record, (claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
+    // No other host can add commits from here on, so entities are read while the claim is being announced.
+    this.#hasFencedOthers = true
+    this.#startReads()
+    await ownership.announceClaim()
+    if (this.indexes.isCatalogOutdated) await this.indexes.refreshCatalog()
+    if (this.phase !== 'claiming') return
+    this.phase = 'owned'
+    this.#claimedAtMs = this.nowMs()
+    this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
+    this.indexes.followCatalog()
+    this.scheduleFromTimerIndex()
+    this.failures.load((id, options) => this.#recheckFailures(id, options))
+    if (!this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
+    this.driver?.start()
   }
 
   /** Admits a request and passes it to its entity, or rejects it with OVERLOADED. */
@@ -250,19 +257,19 @@ export class Shard implements ParentShard {
 
   /**
    * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
-   * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
+   * because until then the previous owner can add commits. Callbacks are called only while the shard is owned.
    * With `watcherLoadOf`, the read has the lowest priority, until a call needs the entity with that id.
    */
   read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string | symbol): void {
-    const isOwned = () => this.phase === 'owned'
+    const isWanted = () => this.#mayRead
     const finish = (action: () => void) => {
       this.#readsInFlight--
       this.host.load.reads--
       this.#startReads()
-      if (isOwned()) action()
+      this.#whenOwned(action)
     }
     const start = () => {
-      retryTransient(this.host.ports, isOwned, () => read().catch(rethrowExpiredScan))
+      retryTransient(this.host.ports, isWanted, () => read().catch(rethrowExpiredScan))
         .then(
           (value) => finish(() => callbacks.done(value)),
           (error) => finish(() => callbacks.failed(error)),
@@ -428,6 +435,16 @@ export class Shard implements ParentShard {
     return true
   }
 
+  get #mayRead(): boolean {
+    return this.phase === 'owned' || (this.phase === 'claiming' && this.#hasFencedOthers)
+  }
+
+  /** Until the claim is announced, the previous owner still answers queries, so no step may be taken here. */
+  #whenOwned(action: () => void): void {
+    if (this.phase === 'claiming') this.claimSettled.then(() => this.#whenOwned(action)).catch(this.end)
+    else if (this.phase === 'owned') action()
+  }
+
   #promoteLoad(id: string | symbol): void {
     const start = this.#watcherLoads.get(id)
     if (this.#watcherLoads.delete(id)) this.#reads.push(start!)
@@ -439,7 +456,7 @@ export class Shard implements ParentShard {
    */
   #startReads(): void {
     const { load, ports } = this.host
-    while (this.phase === 'owned' && this.#reads.length + this.#watcherLoads.size > 0) {
+    while (this.#mayRead && this.#reads.length + this.#watcherLoads.size > 0) {
       // A shard's own reads count extra against the limit, which leaves capacity for other shards.
       if (this.#readsInFlight > 0 && ports.limits.exceeds('logReadsMax', load.reads + 4 * this.#readsInFlight)) return
       if (this.#reads.length === 0) this.#promoteLoad(this.#watcherLoads.keys().next().value!)

@@ -5,7 +5,7 @@
  * one row, which the first host creates and only a deletion changes. A host remembers that version when it starts, and
  * makes its heartbeats and its claims of shards conditional on it.
  */
-import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import type { BatchOperation, CallOptions, Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { keys } from '../../model/entity/rows.js'
 
@@ -36,8 +36,8 @@ export class Incarnation {
   }
 
   /** @throws AppDeletedError */
-  async expectCurrent(): Promise<void> {
-    const entry = await this.#db.getEntry(keys.incarnation(this.#app))
+  async expectCurrent(options?: CallOptions): Promise<void> {
+    const entry = await this.#db.getEntry(keys.incarnation(this.#app), options)
     if (entry?.version !== this.#version) throw new AppDeletedError(this.#app)
   }
 }

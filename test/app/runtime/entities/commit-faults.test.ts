@@ -51,6 +51,21 @@ it("a new owner sees its predecessor's commit that lands just before its claim",
     expect(await host!.entity(List, 'a').add(3)).toBe(3)
   }))
 
+it('a new owner that has read an entity runs no command until it has announced its claim', () =>
+  scenario({ modules: [List] }, async ({ cluster, hosts: [host] }) => {
+    await host!.entity(List, 'a').add(1)
+    await host!.restart()
+    const written: string[] = []
+    vi.spyOn(host!.db, 'batch').mockImplementation(async (operations) => {
+      const text = JSON.stringify(operations)
+      if (text.includes('"epoch"')) await cluster.clock.sleep(500).then(() => written.push('announcement'))
+      if (text.includes('"a"')) written.push('commit')
+      return cluster.db.batch(operations)
+    })
+    await host!.entity(List, 'a').add(2)
+    expect(written).toEqual(['announcement', 'commit'])
+  }))
+
 it('a message is sent again if the host of its receiver crashes before it commits', () => {
   const Spread = listEntity({ shards: 8 })
   return scenario({ modules: [Spread], hosts: 2 }, async ({ app, cluster, hosts }) => {

@@ -35,7 +35,9 @@ export class EntityEntries {
 
   /** Reads the entries at the same time as the entity's log, and returns the log. */
   readWith<Log>(entity: EntityKey, log: Promise<Log>): Promise<Log> {
-    const { indexes } = this.#shard
+    const { indexes, phase, claimSettled } = this.#shard
+    // The shard learns which indexes it has at the end of its claim.
+    if (phase === 'claiming') return Promise.all([log, claimSettled]).then(() => this.readWith(entity, log))
     if (indexes.isEmpty) this.#stored = NOTHING_STORED
     if (this.#stored !== null) return log
     return Promise.all([log, indexes.read(entity)]).then(([result, stored]) => {
