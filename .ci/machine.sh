@@ -16,6 +16,14 @@ as_root() {
   if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
 }
 
+# Debian has no Kubernetes server, so it comes from conda-forge.
+install_kubernetes() {
+  local prefix="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/kubernetes"
+  export PATH="$PATH:$prefix/bin"
+  command -v kube-apiserver >/dev/null && return
+  micromamba create -q -y -p "$prefix" -c conda-forge kubernetes-server kubernetes-client etcd >&2
+}
+
 prepare_machine() {
   local missing=()
   python_with_grpc >/dev/null || missing+=(python3 python3-grpcio)
@@ -40,6 +48,8 @@ prepare_machine() {
     echo "installing ${missing[*]}" >&2
     as_root apt-get update -qq && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
   fi
+
+  if [ "${0##*/}" = full ]; then install_kubernetes; fi
 
   # Everything is installed now, so a test that skips itself points to a broken machine.
   export HOLDFAST_NO_SKIP="${HOLDFAST_NO_SKIP:-1}"

@@ -81,6 +81,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
       # Fault injection needs root, for loop devices, cgroups and network namespaces.
       - run: sudo env "PATH=$PATH" .ci/full "$STAGE"
 
