@@ -16,7 +16,7 @@ ${list.join('\n')}
 
 The project uses this version of Holdfast. Unless that was installed from a registry, the project
 gets a copy of both packages in its folder vendor.`,
-    examples: ['holdfast new my-app', 'holdfast new my-game --template game'],
+    examples: ['holdfast new my-app', 'holdfast new my-game --template arena'],
     json: false,
   })
     .argument('<folder>', 'a new or empty folder, whose name becomes the name of the project')

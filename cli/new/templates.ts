@@ -23,14 +23,14 @@ export const TEMPLATES = {
     summary: 'an AI agent as a workflow function, with tools and approvals',
     folder: 'examples/agent',
   },
-  game: { ...DEFAULTS, summary: 'a multiplayer game with matchmaking and a leaderboard', folder: 'examples/arena' },
+  arena: { ...DEFAULTS, summary: 'a multiplayer game with matchmaking and a leaderboard', folder: 'examples/arena' },
   shop: {
     ...DEFAULTS,
     summary: 'a Fastify server with tables and a checkout saga',
     folder: 'examples/shop',
     scripts: { start: 'tsx main.ts' },
   },
-  next: {
+  auction: {
     summary: 'an auction site in Next.js, with live bids and lists, and a payment',
     folder: 'examples/auction',
     entry: 'backend/app.ts',

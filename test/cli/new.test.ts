@@ -21,7 +21,7 @@ beforeEach(() => {
 })
 afterEach(() => parent.remove())
 
-describe.each(Object.entries(TEMPLATES))('a project from the template %s', (_, template) => {
+describe.each(Object.entries(TEMPLATES))('a project from the template %s', (name, template) => {
   beforeEach(() => createProject(folder, template, published))
 
   it('declares exactly the packages that it imports, in the versions of the checkout', () => {
@@ -43,6 +43,10 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (_, t
   it('has a test, and keeps its data out of Git', () => {
     expect(files()).toContainEqual(expect.stringMatching(/\.(test|spec)\.ts$/))
     expect(read('.gitignore')).toContain('.holdfast/')
+  })
+
+  it('has the name of its example', () => {
+    expect(template.folder).toBe(`examples/${name}`)
   })
 
   it('has a README that needs nothing from the repository', () => {
@@ -70,7 +74,7 @@ describe('holdfast new', () => {
   it('lists the templates if it does not know one', async () => {
     const { exit, err } = await runNew(folder, '--template', 'blog')
     expect([exit, existsSync(folder)]).toEqual([2, false])
-    expect(err).toContain('minimal, agent, game, shop')
+    expect(err).toContain('minimal, agent, arena, shop')
   })
 
   it.each([

@@ -9,17 +9,17 @@ import { root } from '../conventions/project.js'
 import { Project, projects } from './projects.js'
 
 const LONG = { timeout: 120_000, interval: 200 }
-/** frameworks.full.test.ts installs and runs the template next. */
-type SmallTemplate = Exclude<TemplateName, 'next'>
-const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'next') as SmallTemplate[]
-const TITLES = { minimal: 'Counter', agent: 'Support agent', game: 'Arena', shop: 'Desk Goods' }
+/** frameworks.full.test.ts installs and runs the template auction. */
+type SmallTemplate = Exclude<TemplateName, 'auction'>
+const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'auction') as SmallTemplate[]
+const TITLES = { minimal: 'Counter', agent: 'Support agent', arena: 'Arena', shop: 'Desk Goods' }
 const TARBALLS = ['holdfast', 'holdfast-server'].map((name) => `${name}-${packageVersion()}.tgz`)
 
 /** Each template is created by another kind of installation. */
 const CREATORS: Record<SmallTemplate, () => string> = {
   minimal: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
   agent: () => join(projects.pnpm.path, 'node_modules/.bin/holdfast'),
-  game: () => `npx --yes ${TARBALLS.map((name) => `-p ${join(projects.npm.path, name)}`).join(' ')} holdfast`,
+  arena: () => `npx --yes ${TARBALLS.map((name) => `-p ${join(projects.npm.path, name)}`).join(' ')} holdfast`,
   shop: () => `node ${root}/cli/holdfast.mjs`,
 }
 

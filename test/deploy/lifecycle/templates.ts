@@ -14,8 +14,8 @@ const statusOf = (page: Page, path: string) => page.evaluate(async (url) => (awa
 const jsonAt = (page: Page, path: string) =>
   page.evaluate(async (url) => (await fetch(url)).json() as Promise<Record<string, string>>, path)
 
-/** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `next`. */
-export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, TemplateVisit> = {
+/** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `auction`. */
+export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, TemplateVisit> = {
   minimal: {
     needsGrant: false,
     async expectToWork(page) {
@@ -40,7 +40,7 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, Tem
       expect(await statusOf(page, '/conversation/bob/chat')).toBe(403)
     },
   },
-  game: {
+  arena: {
     needsGrant: true,
     async expectToWork(page) {
       expect(await statusOf(page, '/lobby/main/hall')).toBe(401)

@@ -47,7 +47,7 @@ const STAND_INS: Readonly<Record<string, string>> = {
     const httpHandler = ({ authenticate }) => Object.assign(recording, { authenticate })
     export const createApp = async () => ({ httpHandler })`,
   express: 'export default () => ({ use() {}, listen() {} })',
-  // The test of the template `next` covers the real library. Here it only has to find no session for a stranger.
+  // The test of the template `auction` covers the real library. Here it only has to find no session for a stranger.
   'better-auth/minimal': 'export const betterAuth = () => ({ api: { getSession: async () => null } })',
   'better-auth/adapters': 'export const createAdapterFactory = () => null',
   'better-auth/api': 'export const APIError = Error',

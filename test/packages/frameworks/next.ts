@@ -101,7 +101,7 @@ export function nextSuite(): void {
 
   beforeAll(async () => {
     project = new Project()
-    await createProject(join(project.path, 'my-app'), TEMPLATES.next, async () => TARBALLS)
+    await createProject(join(project.path, 'my-app'), TEMPLATES.auction, async () => TARBALLS)
     await run('npm install --engine-strict')
   })
   afterAll(() => project.remove())

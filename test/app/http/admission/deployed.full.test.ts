@@ -77,7 +77,7 @@ const SITES: Record<TemplateName, Site> = {
     command: (id) => ({ type: 'conversation', id, name: 'say', args: '["The lamp in order 1042 arrived broken."]' }),
     rejection: 'BUSY',
   },
-  game: {
+  arena: {
     login: (name) => ['/login', name],
     view: () => ({ type: 'lobby', id: 'main', name: 'hall' }),
     command: () => ({ type: 'lobby', id: 'main', name: 'cancel' }),
@@ -87,9 +87,9 @@ const SITES: Record<TemplateName, Site> = {
     view: (id) => ({ type: 'cart', id, name: 'contents' }),
     command: (id) => ({ type: 'cart', id, name: 'setQuantity', args: '["mug", 1]' }),
   },
-  next: {
+  auction: {
     cookie: (name) => `auction=${name}.acme.token`,
-    prepare: () => cli('entity call auction/lamp@acme open "Lamp" 3600 --app next --timeout 1m'),
+    prepare: () => cli('entity call auction/lamp@acme open "Lamp" 3600 --app auction --timeout 1m'),
     view: () => ({ type: 'auction', id: 'lamp@acme', name: 'page' }),
     command: () => ({ type: 'auction', id: 'lamp@acme', name: 'bid', args: '[1]' }),
     rejection: 'TOO_LOW',
@@ -145,7 +145,7 @@ const ATTACKS: Attack[] = [
   },
   {
     what: '1,010 event streams of one guest',
-    templates: ['agent', 'game', 'shop', 'next'],
+    templates: ['agent', 'arena', 'shop', 'auction'],
     run: ({ visitor, view }) => repeat(1_010, () => TRANSPORTS['an event stream'](visitor, view)),
   },
   {
