@@ -73,10 +73,19 @@ export function isTemplateEntry(name: string): boolean {
   return !/^\.|^node_modules$|^package-lock\.json$|\.(png|jpg)$/.test(name)
 }
 
-/** Removes what a README says about the repository: the marked parts, and the targets of links that lead outside. */
+const INSTALLED_DOCS = 'node_modules/holdfast-server/docs'
+
+/**
+ * Turns an example's README into a project's. Links to the documentation lead to the installed copy. Other links to the
+ * repository lose their targets, and the parts that are marked as being about it are removed.
+ */
 export function projectReadme(readme: string): string {
   return readme
     .replaceAll(/<!-- repository -->.*?<!-- \/repository -->\n*/gs, '')
+    .replaceAll('](../../docs/', `](${INSTALLED_DOCS}/`)
     .replaceAll(/\[([^\]]+)\]\(\.\.\/[^)]*\)/g, '$1')
-    .replace(/\n*$/, '\n')
+    .replace(
+      /\n*$/,
+      `\n\nAfter \`npm install\`, the tutorial and guides are in [${INSTALLED_DOCS}](${INSTALLED_DOCS}/README.md).\n`,
+    )
 }

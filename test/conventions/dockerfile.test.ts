@@ -27,7 +27,7 @@ function pathsInBuildScripts(): string[] {
 
 /** modules.test.ts already restricts the imports of src and cli. */
 function importedFiles(): string[] {
-  const sources = readSources('examples')
+  const sources = [...readSources('examples'), ...readSources('docs/snippets')]
   return sources.flatMap(({ path, imports }) =>
     imports.flatMap(({ specifier }) => resolveImport(path, specifier) ?? []),
   )
@@ -41,7 +41,7 @@ describe('the Dockerfile', () => {
   it.each([
     ['the paths that the build scripts name', pathsInBuildScripts],
     ['the templates of `holdfast new`', () => Object.values(TEMPLATES).map(({ folder }) => folder)],
-    ['the files that the examples import', importedFiles],
+    ['the files that the examples and snippets import', importedFiles],
   ])('copies %s', (_, findPaths) => {
     const needed = findPaths()
     expect(needed).not.toEqual([])

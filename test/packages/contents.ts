@@ -72,6 +72,10 @@ export function contentsSuite(): void {
       expect(installedWithSdk().length).toBeLessThanOrEqual(50)
     })
 
+    it('is not restricted to the operating systems that nodes need', () => {
+      expect(readJson(join(folderOf('holdfast'), 'package.json')).os).toBeUndefined()
+    })
+
     it('installs at most 20 MB', () => {
       const sizes = filesIn(join(sdkOnly.path, 'node_modules')).map((file) => statSync(file).size)
       expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(20_000_000)

@@ -15,8 +15,7 @@ export function manifestOf(spec, { checkout, lock }, importedPackages) {
     repository,
     type,
     engines,
-    os,
-    ...(spec === SERVER && { bin: checkout.bin, imports: checkout.imports }),
+    ...(spec === SERVER && { os, bin: checkout.bin, imports: checkout.imports }),
     ...entryPoints(spec),
     ...dependencies(spec, checkout, needed),
   }

@@ -33,10 +33,18 @@ export async function pack(root, destination) {
     writeTarball(
       root,
       SERVER,
-      { files: serverFiles, copied: [...SERVER.files, ...(await templateFiles(root))] },
+      { files: serverFiles, copied: [...SERVER.files, ...documentationFiles(root), ...(await templateFiles(root))] },
       destination,
     ),
   ]
+}
+
+/** Lists the documentation, without the tests of its snippets and the reports that only reviewers read. */
+function documentationFiles(root) {
+  return readdirSync(join(root, 'docs'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => relative(root, join(entry.parentPath, entry.name)))
+    .filter((path) => !/\.test\.ts$|\/api-reports\/|\/node_modules\/|\/\./.test(path))
 }
 
 /** Lists the files and folders of the examples that `holdfast new` copies. */
