@@ -277,6 +277,15 @@ const SNIPPETS: ExposingApp[] = [
     ],
   },
   {
+    file: 'docs/snippets/tickets.ts',
+    callers: PLAIN,
+    async prepare(app) {
+      await app.entity('show', 'hamlet').offer!(100)
+      return { show: 'hamlet' }
+    },
+    open: [{ operations: ['show.call.book', 'show.query.seats'], to: EVERYBODY, reason: 'The app has no logins.' }],
+  },
+  {
     file: 'docs/snippets/tutorial/app.ts',
     callers: PLAIN,
     async prepare(app) {
