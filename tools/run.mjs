@@ -51,8 +51,8 @@ const tasks = {
       counter: { about: 'an example: visits counted behind HTTP', program: 'docs/snippets/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'docs/snippets/run.js', args: ['cart'] },
-      sellers: {
-        about: 'an example: workflow runs to inspect and repair in the console',
+      orders: {
+        about: 'an example: a stream of orders to watch and repair in the console of `npm start`',
         program: 'docs/snippets/workflows/demo.js',
       },
       sessions: { about: 'an example: sessions of a web server', program: 'docs/snippets/run.js', args: ['sessions'] },

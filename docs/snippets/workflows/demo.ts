@@ -1,26 +1,59 @@
-// Starts a few runs to inspect and repair in the console. Start the cluster first, with `npm start`.
+// Keeps the console of `npm start` busy with orders for ten minutes. Some retry, and some get stuck for you to repair.
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
-import { createApp } from 'holdfast/app'
+import { createApp, graph, NonRetryableError, SkipBranch, task } from 'holdfast/app'
 import { Counter } from '../entities/counter.js'
-import * as sellers from './sellers.js'
 import { totals } from './totals.js'
 
-if (process.argv.length > 2) console.log('Hosts some runs on the cluster of `npm start`, until Ctrl-C. No options.')
-else {
+const ORDERS = 300
+const ORDER_INTERVAL_MS = 2_000
+
+const pretend = (name: string, ms: number) =>
+  task(name, ({ signal }, ..._inputs: unknown[]) => sleep(ms, 'done', { signal }))
+
+const tasks = {
+  priceOrder: pretend('price-order', 200),
+  reserveStock: pretend('reserve-stock', 1_000),
+  chargeCard: pretend('charge-card', 2_000),
+  packParcel: pretend('pack-parcel', 20_000),
+  requestReview: pretend('request-review', 200),
+  giftWrap: task('gift-wrap', (_, order: number) => {
+    if (order % 3 !== 0) throw new SkipBranch()
+  }),
+  sendInvoice: task('send-invoice', ({ attempt }) => {
+    if (attempt < 3) throw new Error('the mail server is unavailable')
+  }),
+  ship: task('ship', (_, order: number) => {
+    if (order % 50 === 5) throw new NonRetryableError('the carrier does not know this address')
+  }),
+}
+
+const checkout = graph('checkout', { retention: '1h' }, (w, order: number) => {
+  const priced = w.run(tasks.priceOrder, order)
+  const stock = w.run(tasks.reserveStock, priced)
+  const wrapping = w.after(priced).run(tasks.giftWrap, order)
+  const payment = w.run(tasks.chargeCard, priced, w.waitForSignal('approval'))
+  const invoice = w.after(payment).run(tasks.sendInvoice)
+  const parcel = w.run(tasks.packParcel, stock, payment, w.optional(wrapping))
+  const shipped = w.after(parcel, invoice).run(tasks.ship, order)
+  return w.after(w.after(shipped).sleep('30s')).run(tasks.requestReview)
+})
+
+async function placeOrders(): Promise<void> {
   const db = await connect().catch(({ message }: Error) => {
     console.error(`${message}\nThis needs a cluster: run npm start in another terminal.`)
     process.exit(1)
   })
-  const shop = await createApp(db, { name: 'shop', modules: [sellers], entities: [Counter], consumers: [totals] })
-  const { running, stuck, completed, terminated } = await shop.listRuns({ workflow: sellers.verifySeller }).counts()
-  const first = running + stuck + completed + terminated + 1
-  const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }
-  for (const [at, [name, ok]] of Object.entries(verdicts).entries()) {
-    const run = await shop.start(sellers.verifySeller, name, { id: `s-${first + at}` })
-    if (ok !== null) await run.signal('verdict', { ok })
-    await shop.entity(Counter, 'sellers').add(1)
+  const app = await createApp(db, { name: 'orders', modules: [tasks, checkout, Counter, totals] })
+  for (let placed = 0; placed < ORDERS; placed++) {
+    const order = await app.entity(Counter, 'orders').add(1)
+    const run = await app.start(checkout, order, { id: `order-${order}` })
+    await run.signal('approval')
+    console.log(`http://127.0.0.1:7700/workflows/orders/checkout/run?id=${run.id}`)
+    await sleep(ORDER_INTERVAL_MS)
   }
-  console.log(
-    `s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see http://127.0.0.1:7700/workflows. Ctrl-C ends this host.`,
-  )
+  console.log('That was the last order. This host goes on serving repairs until Ctrl-C.')
 }
+
+if (process.argv.length > 2) console.log('Places orders on the cluster of `npm start`, until Ctrl-C. No options.')
+else await placeOrders()

@@ -63,10 +63,14 @@ export function countOpenRuns({ types }: AppFigures) {
   return (['running', 'stuck'] as const).map((status) => [status, sum(types.map((each) => each[status]))] as const)
 }
 
-export function overviewCharts({ cluster, apps }: Figures): Chart[] {
+export function storeCharts({ cluster }: Figures): Chart[] {
+  const atRisk = cluster && { 'under-replicated': cluster.underReplicated, 'no leader': cluster.leaderless }
+  return [...nodeCharts(cluster?.nodes ?? []), gauge('Replication', 'ranges at risk', Object.entries(atRisk ?? {}))]
+}
+
+export function appCharts({ apps }: Figures): Chart[] {
   const { types = [], loads = [] } = apps ?? {}
   const ofCategory = (category: string) => types.filter((each) => each.category === category)
-  const atRisk = cluster && { 'under-replicated': cluster.underReplicated, 'no leader': cluster.leaderless }
   return [
     counter(
       'Entity commits',
@@ -89,8 +93,6 @@ export function overviewCharts({ cluster, apps }: Figures): Chart[] {
       'commits not yet consumed, by app',
       ofCategory('consumer').map(({ app, lag }) => [app, lag]),
     ),
-    ...nodeCharts(cluster?.nodes ?? []),
-    gauge('Replication', 'ranges at risk', Object.entries(atRisk ?? {})),
   ]
 }
 

@@ -3,7 +3,7 @@ import type { NodeReport } from '../../../src/client/index.js'
 import { RequestCounter } from '../../../src/common/base/request-counter.js'
 import { packageRoot } from '../../../src/common/process/package.js'
 import { nodeCharts } from '../../../src/platform/console/charts.js'
-import { type AppFigures, overviewCharts, restrictedTo } from '../../../src/platform/console/figures.js'
+import { type AppFigures, appCharts, restrictedTo } from '../../../src/platform/console/figures.js'
 import { nodesTable } from '../../../src/platform/console/pages/cluster.js'
 
 const { valuesOf } = await import(`${packageRoot()}/assets/console/series.js`)
@@ -66,7 +66,7 @@ it('the history of the charts has only the types that the viewer may inspect', (
     loads: [],
   })
   const commitsChart = (time: number, apps: AppFigures) => {
-    const [chart] = overviewCharts(restrictedTo(figures({ cart: 0 }), { time, cluster: null, apps }))
+    const [chart] = appCharts(restrictedTo(figures({ cart: 0 }), { time, cluster: null, apps }))
     return [{ ...chart, time }]
   }
   const before = commitsChart(0, figures({ cart: 10, payroll: 0 }))

@@ -371,7 +371,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       if (SCREENSHOTS) await page.waitForTimeout(2_000)
     }
     await live('#charts').toMatch(
-      /Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d.*writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0/s,
+      /writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0.*Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
     )
     expect(await page.locator('canvas').count()).toBe(12)
     await screenshot('overview')

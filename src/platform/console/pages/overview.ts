@@ -5,18 +5,23 @@ import type { ClusterStatus } from '../../../client/status.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { charts } from '../charts.js'
 import {
+  appCharts,
   clusterFigures,
   countOpenRuns,
   type Figures,
-  overviewCharts,
   readAppFigures,
   restrictedTo,
+  storeCharts,
 } from '../figures.js'
 import type { Content } from '../html.js'
-import { count, note, PATHS, type Page, section, tiles, urlOf } from '../layout.js'
+import { count, note, PATHS, type Page, section, tiles, urlOf, withCode } from '../layout.js'
 import { type AttentionItem, attentionItem, attentionList, clusterItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
 import { nodesTable } from './cluster.js'
+
+const NO_APPS =
+  'There is no app to show yet. For a busy example, run `npm run demo -- orders` in a clone of Holdfast. ' +
+  'For your own, run `holdfast new my-app`.'
 
 /**
  * Shows what needs attention, and the load of the cluster and of the apps that the user may inspect. The page matters
@@ -34,10 +39,13 @@ export async function overviewPage(request: ConsoleRequest): Promise<Page> {
   const history = request.history.map((earlier) => restrictedTo(apps, earlier))
   const allClear =
     ofApps === null ? 'The cluster is healthy. You may not inspect its apps.' : 'Nothing needs attention.'
+  const hasNoApps = apps?.loads.length === 0
+  const chartsOf = (sample: Figures) => [...storeCharts(sample), ...(hasNoApps ? [] : appCharts(sample))]
   const body = [
     items.length === 0 ? note('good', allClear) : section('Needs attention', attentionList(items)),
+    hasNoApps && ofApps !== null && note('busy', withCode(NO_APPS)),
     summaryTiles(status, figures),
-    charts(status?.cluster ?? '', [...history, figures], overviewCharts),
+    charts(status?.cluster ?? '', [...history, figures], chartsOf),
     status && section('Nodes', nodesTable(status.nodes)),
   ]
   return { title: 'Overview', body }
@@ -72,7 +80,7 @@ async function readAppItems(request: ConsoleRequest): Promise<AttentionItem[] | 
 }
 
 function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {
-  const runTiles = (apps === null ? [] : countOpenRuns(apps)).map(([name, runs]) => ({
+  const runTiles = (apps === null || apps.loads.length === 0 ? [] : countOpenRuns(apps)).map(([name, runs]) => ({
     label: `${name} runs`,
     value: count(runs),
     tone: name === 'stuck' && runs > 0 && 'bad',
