@@ -23,7 +23,7 @@ import type { Position } from '../../model/workflow/rows/output-rows.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 /** In every version, `hello`, pings, request ids and failure replies keep their form, so that a refusal is understood. */
-export const HOST_PROTOCOL_VERSION = 5
+export const HOST_PROTOCOL_VERSION = 6
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
