@@ -8,6 +8,7 @@ import { RejectedError } from '../../app/model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../app/model/entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/api/types.js'
+import { acknowledgedSignalsOf, queuedAddressesOf } from '../../app/model/workflow/reducers/inbox.js'
 import { skipOtherFormat } from '../../app/model/workflow/rows/run-format.js'
 import {
   type FunctionRun,
@@ -154,6 +155,7 @@ class ReplayCheck {
       { handler: task.handler, schemas: task.runSchemas, logger: silentLogger, loadOutcome },
       journal,
       this.#pause,
+      acknowledgedSignalsOf(run),
     )
     if (fault === null) return
     const difference = maskSecrets(differenceIn(fault)).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
@@ -182,7 +184,8 @@ class ReplayCheck {
 /** Runs that wait at the same steps after the same number of turns have most likely taken the same path. */
 function kindOfHistory(run: FunctionRun): string {
   const steps = nodesOf(run).map(({ name, asked }) => `${name} after ${asked?.after}`)
-  return [functionNodeOf(run).spec.target, run.function.entries, run.function.oldPatches, ...steps].join()
+  const { entries, oldPatches } = run.function
+  return [functionNodeOf(run).spec.target, entries, oldPatches, ...steps, ...queuedAddressesOf(run)].join()
 }
 
 function interleave<T>(lists: readonly (readonly T[])[]): T[] {

@@ -28,6 +28,8 @@ export interface FunctionStart {
   /** The next round would use a higher version of the function. */
   readonly hasNewerVersion: boolean
   readonly listeners: readonly Listener[]
+  /** The addresses of the signals in the inbox. */
+  readonly queued: readonly string[]
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly round: number
@@ -74,6 +76,8 @@ export interface FunctionWork {
   readonly isUnwinding: boolean
   readonly attempts: readonly InlineAttempt[]
   readonly listeners: readonly Listener[]
+  /** The addresses of the signals in the inbox. */
+  readonly queued: readonly string[]
   /** The run is stopping its steps, and records no further turns. */
   readonly isStopping: boolean
 }

@@ -15,7 +15,7 @@ import type { ValueOrigin } from '../api/types.js'
 import { codeForNextRound } from '../effects/function-effects.js'
 import { unreportedStarts } from '../effects/permits.js'
 import { cachedRowOf } from '../effects/results.js'
-import { deliverableSteps, listenerKeyOf, signalFor } from '../reducers/inbox.js'
+import { deliverableSteps, listenerKeyOf, queuedAddressesOf, signalFor } from '../reducers/inbox.js'
 import type { StoredOutcome } from '../rows/journal.js'
 import { isLargeValue } from '../rows/large-values.js'
 import { roundCauseOf, stepKeysOf } from '../state/causes.js'
@@ -52,6 +52,7 @@ export function functionStartOf(run: FunctionRun, claimId: string, hosted: Entit
     // A round does some work before it is told to continue as new, or else hosts of two versions could make it spin.
     hasNewerVersion: entries > 0 && codeForNextRound(hosted, run).version > run.version,
     listeners: listenersOf(run),
+    queued: queuedAddressesOf(run),
     failsOnUncaught: run.onFailure === 'fail',
     round,
     cause: roundCauseOf(run),
@@ -100,6 +101,7 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
       .map((node) => attemptOf(run, node)),
     listeners: listenersOf(run),
     isUnwinding: unwinding !== undefined,
+    queued: queuedAddressesOf(run),
     isStopping: run.stop !== undefined,
   }
   return { entries, work, ...(refusal && { refusal }) }

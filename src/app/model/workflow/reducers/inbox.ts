@@ -216,6 +216,16 @@ export function addressKey({ name, question = '', isUpdate }: Address): string {
   return `${isUpdate ? 'update' : 'signal'}/${name}/${question}`
 }
 
+/** The signals in the inbox, without the updates, whose senders are still waiting for an answer. */
+export function acknowledgedSignalsOf(run: FunctionRun): QueuedSignal[] {
+  return run.function.signals.filter(({ isUpdate }) => !isUpdate)
+}
+
+/** Returns the distinct addresses of those signals. */
+export function queuedAddressesOf(run: FunctionRun): string[] {
+  return [...new Set(acknowledgedSignalsOf(run).map(addressKey))]
+}
+
 /** Describes a handler that `ctx.patched` keeps from a run. `address` is a result of `addressKey`. */
 export function hiddenHandlerProblem(address: string): string {
   const [kind, name] = address.split('/')

@@ -104,8 +104,8 @@ export class FunctionJob implements WorkerJob {
     this.#host = host
     this.#task = task
     this.#start = decode(job.args)
-    const { ready, listeners, isUnwinding } = this.#start
-    this.#work = { ready, listeners, attempts: [], isUnwinding, isStopping: false }
+    const { ready, listeners, queued, isUnwinding } = this.#start
+    this.#work = { ready, listeners, queued, attempts: [], isUnwinding, isStopping: false }
     this.#steps = new InlineSteps(host, job, () => this.#onWake())
     this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
   }
@@ -272,6 +272,7 @@ export class FunctionJob implements WorkerJob {
     this.#function.execution.isUnwinding = this.#work.isUnwinding
     this.#function.execution.hasNewerVersion = this.#start.hasNewerVersion
     this.#function.execution.listeners.setOpen(this.#work.listeners)
+    if (this.#work.queued.length > 0) await this.#function.checkQueuedSignals(this.#work.queued)
     // Results of inline steps are delivered *early*, before the run has recorded them. But not if a signal may have
     // come first, because only the run knows that order.
     const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])

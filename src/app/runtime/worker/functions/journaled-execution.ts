@@ -17,6 +17,7 @@ import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/ty
 import type { ReadyOutcome, TurnReport } from '../../../model/workflow/jobs/function-protocol.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/jobs/function-work.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
+import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { PublishedValue, TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
 import { isWithdrawal, type JournalEntry, type JournalId, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
@@ -29,6 +30,7 @@ import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { isCancellation } from './handlers.js'
+import { hiddenSignalFault } from './queued-signals.js'
 import { findHiddenHandlers, mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
 import type { DeliveredOutcome } from './step-causes.js'
 
@@ -83,6 +85,8 @@ export class JournaledExecution {
   #failedUpdate: { readonly id: string; readonly error: unknown } | null = null
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
+  /** The result of `findHiddenHandlers`, which costs a replay, as of the first queued signal. */
+  #hiddenHandlers: readonly string[] | undefined
 
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
     const description = `the function of ${logFields.run}`
@@ -244,6 +248,16 @@ export class JournaledExecution {
     if (execution.patches.pending.length === 0) return []
     const turns = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
     return (await this.#runUserCode(() => findHiddenHandlers(this.#call, { execution, turns }, this.#pause))) ?? []
+  }
+
+  /** Sets a fault if a patch hides the handler for one of these addresses. All turns must be committed. */
+  async checkQueuedSignals(queued: readonly string[]): Promise<void> {
+    const execution = this.#execution
+    if (execution.patches.pending.length === 0 || execution.isUnwinding || execution.ending !== null) return
+    this.#hiddenHandlers ??= await this.findHiddenHandlers()
+    const active = execution.handlers.active.map(addressOfWait)
+    const hidden = this.#hiddenHandlers.filter((address) => !active.includes(address))
+    execution.fault ??= hiddenSignalFault({ queued, hidden })
   }
 
   /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */

@@ -12,6 +12,7 @@ import { PUBLISHED_MAX } from '../../../model/workflow/jobs/turn-limits.js'
 import type { Job } from '../../base/messages.js'
 import { valueScopeOf } from '../../storage/values/run-values.js'
 import { type FunctionHost, newExecutionFor } from './function-job.js'
+import { hiddenSignalFault } from './queued-signals.js'
 
 /** The result is meaningless if the worker has begun to drain meanwhile, because that ends its reads. */
 export async function replayForOwner(host: FunctionHost, task: TaskDefinition, job: Job): Promise<ReplayResult> {
@@ -29,6 +30,7 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
   try {
     await journaled.catchUp(start.entries)
     if (journaled.execution.fault === null) hiddenHandlers = await journaled.findHiddenHandlers()
+    journaled.execution.fault ??= hiddenSignalFault({ queued: start.queued, hidden: hiddenHandlers })
   } catch (error) {
     journaled.execution.fault ??= { type: 'threw', error }
   }

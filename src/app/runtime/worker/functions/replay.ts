@@ -7,13 +7,14 @@
 
 import { isEqualValue } from '../../../model/entity/equality.js'
 import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
-import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
+import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import { type JournalEntry, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
-import type { Ending } from '../../../model/workflow/state/run.js'
+import type { Ending, QueuedSignal } from '../../../model/workflow/state/run.js'
 import { divergence } from './divergence.js'
 import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
 import { messageNameOf } from './listeners.js'
+import { hiddenSignalFault, invalidSignalFault } from './queued-signals.js'
 
 /** A long replay lets the event loop run after this many turns. Otherwise its host would miss pings. */
 const TURNS_PER_SLICE = 200
@@ -109,16 +110,20 @@ async function replaySkippingRefusals(
   }
 }
 
-/** Returns the fault with which the code fails to replay a journal, or null if it can continue the run. */
+/** Returns the fault with which the code fails to replay a journal or to receive the `queued` signals, or else null. */
 export async function replayJournal(
   code: Pick<FunctionCall, 'handler' | 'schemas' | 'logger' | 'loadOutcome'>,
   { workflow, id, input, inputOrigin, turns }: Journal,
   pause: Pause,
+  queued: readonly QueuedSignal[] = [],
 ): Promise<Fault | null> {
   // The run's `onFailure` matters only for a turn that has ended with a failure.
   const failsOnUncaught = turns.some(({ ending }) => ending === 'failed')
-  const execution = await replay({ ...code, workflow, runId: id, input, inputOrigin, failsOnUncaught }, turns, pause)
-  return execution.fault
+  const call = { ...code, workflow, runId: id, input, inputOrigin, failsOnUncaught }
+  const execution = await replay(call, turns, pause)
+  if (execution.fault !== null || execution.ending !== null || queued.length === 0) return execution.fault
+  const hidden = await findHiddenHandlers(call, { execution, turns }, pause)
+  return hiddenSignalFault({ queued: queued.map(addressKey), hidden }) ?? invalidSignalFault(queued, code.schemas)
 }
 
 /** Replays all turns up to the function's end, and returns a fault unless it ends with the same value. */
