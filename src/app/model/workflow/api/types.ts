@@ -697,6 +697,8 @@ export interface JournalStep {
   readonly isTransaction?: true
   /** A hash of the step's arguments, if it has any. */
   readonly hash?: string
+  /** A hash of the `subject` of an inline step, or of the `id` of a child. It is compared if both steps have one. */
+  readonly subjectHash?: string
   /** For a compensation, the name of the step that it undoes. */
   readonly compensates?: string
 }

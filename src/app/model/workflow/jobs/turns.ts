@@ -78,10 +78,11 @@ export function journalTurnOf(
 ): Omit<JournalTurn, 'outcome'> {
   return {
     at,
-    steps: steps.map(({ name, spec, hash }) => ({
+    steps: steps.map(({ name, spec, hash, subjectHash }) => ({
       name,
       type: spec.type as JournalTurn['steps'][number]['type'],
       ...(hash && { hash }),
+      ...(subjectHash && { subjectHash }),
       ...(spec.isTransaction && { isTransaction: true }),
       ...(spec.compensates !== undefined && { compensates: steps[spec.compensates]!.name }),
     })),

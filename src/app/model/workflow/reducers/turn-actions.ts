@@ -28,6 +28,8 @@ export interface NewStep {
   readonly cause?: string
   /** A hash of the step's arguments, which a replay compares with the one in the journal. */
   readonly hash?: string
+  /** The same for the `subject` of an inline step, or the `id` of a child. */
+  readonly subjectHash?: string
   /** The step is cancelled before it starts, because its branch had already lost its race. */
   readonly isRefused?: true
 }

@@ -22,7 +22,7 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
   const missing = stepsNotIn(replayed, recorded)
   const added = stepsNotIn(recorded, replayed)
   if (missing.length + added.length === 0 && recorded.ending === replayed.ending)
-    return differenceInEndedSteps(recorded, replayed)
+    return differenceInSubjects(recorded, replayed) ?? differenceInEndedSteps(recorded, replayed)
   const isSameEnding = recorded.ending === replayed.ending
   const hasOtherArguments = (step: JournalStep) => missing.some((other) => describe(other) === describe(step))
   const before = listOf(missing.map(describe), isSameEnding ? undefined : recorded.ending)
@@ -52,6 +52,12 @@ export function missingHandler(what: string): string {
   return `the function has diverged: it has received ${what}, but the code has no handler for it at that point. ${advice}`
 }
 
+/** Builds the message for a wait that has timed out, and that the code would take for fulfilled. */
+export function missingTimeout(step: string): string {
+  const advice = 'Roll back, or guard the removal of the timeout with ctx.patched'
+  return `the function has diverged: its wait ${step} has timed out, but the code gives it no timeout. ${advice}`
+}
+
 /** Builds the message for a stored value that does not pass the code's schema. */
 export function invalidStoredValue(problem: string): string {
   const advice = 'Roll back, or let the schema accept the stored value, for example with a constant default'
@@ -68,6 +74,18 @@ export function parseDivergence(message: string): { where: string; recorded: str
   const pattern = /^the function has diverged (.+?): the journal has (.+), but the code asks for (.+)\. If the code/s
   const [, where, recorded, replayed] = pattern.exec(message) ?? []
   return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
+}
+
+/** Steps of one name that have changed places would get each other's results. A step may gain or lose its subject. */
+function differenceInSubjects(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const hashes = new Map(recorded.steps.map(({ name, subjectHash }) => [name, subjectHash]))
+  for (const step of replayed.steps) {
+    const before = hashes.get(step.name)
+    if (before === undefined || step.subjectHash === undefined || before === step.subjectHash) continue
+    const now = `${describe(step)} with another ${step.type === 'child' ? 'id' : 'subject'}`
+    return divergence(recorded, `the journal has ${describe(step)}, but the code asks for ${now}`)
+  }
+  return null
 }
 
 /** The turns must also cancel the same steps, find the same conditions to hold, and reject the same updates. */

@@ -49,7 +49,7 @@ import { type CallStack, callStackOf } from './call-stack.js'
 import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
 import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
-import { divergence, divergenceOf, invalidStoredValue, missingHandler } from './divergence.js'
+import { divergence, divergenceOf, invalidStoredValue, missingHandler, missingTimeout } from './divergence.js'
 import { type Callbacks, type HandlerSpec, Handlers, isCancellation, type Message } from './handlers.js'
 import { Listeners, messageNameOf } from './listeners.js'
 import { afterMicrotasks } from './microtasks.js'
@@ -333,6 +333,7 @@ export class Execution implements ContextTarget {
     // These values are hashed, so that a replay can check that it asks for the same step.
     const compared = spec.question === undefined ? values : [spec.question]
     const hash = compared.length > 0 ? hashOf(compared) : undefined
+    const subject = body?.subject ?? spec.childId
     const promise = new StepPromise(this.#calledCallbacks)
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
@@ -347,6 +348,7 @@ export class Execution implements ContextTarget {
       spec,
       bytes,
       ...(hash && { hash }),
+      ...(subject !== undefined && { subjectHash: hashOf(subject) }),
       ...(isAction(spec) && { cause: this.#causeOf(spec, { name, baseName, subject: body?.subject ?? hash }) }),
       ...(isRefused && { isRefused }),
     })
@@ -703,6 +705,8 @@ export class Execution implements ContextTarget {
   /** Returns the value that the function gets when it awaits a step. */
   #resolutionOf({ type, target, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
     const { step, bytes, origin } = outcome
+    const hasTimedOut = type === 'condition' || (type === 'signal' && bytes === 0)
+    if (hasTimedOut && ms === undefined) return this.#diverge(missingTimeout(step))
     if (type === 'signal' && bytes > 0) {
       const data = this.#parse(`the signal ${target}`, this.#call.schemas?.signals.get(target), outcome.value, origin)
       // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.

@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest'
+import { task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import { checkReplay } from '../../../../../src/testing/index.js'
+import { errorOf } from '../../entities/fixtures.js'
+import { Wallet, withHost } from '../fixtures.js'
+
+type Ask = (ctx: WorkflowContext, item: string) => Promise<unknown>
+
+const price = task('price', (_, item: string) => item.length)
+const quote = workflow('quote', { shards: 1 }, async (ctx) => ctx.runId.length)
+const withSubject: Ask = (ctx, item) => ctx.step('price', { subject: item }, () => item.length)
+const withoutSubject: Ask = (ctx, item) => ctx.step('price', () => item.length)
+
+function orderOf(ask: Ask, items = ['pen', 'paper']) {
+  return workflow('order', { shards: 1 }, async (ctx) => {
+    for (const item of items) await ask(ctx, item)
+  })
+}
+
+async function replayError(before: ReturnType<typeof orderOf>, after: typeof before): Promise<string> {
+  let error = ''
+  await withHost([before, price, quote, Wallet], async ({ app }) => {
+    const run = await app.start(before)
+    await run.result()
+    error = await errorOf(checkReplay(after, await run.journal()))
+  })
+  return error
+}
+
+it.each<[string, Ask, RegExp]>([
+  ['inline steps with subjects', withSubject, /inline step price with another subject/],
+  ['children with ids', (ctx, id) => ctx.child(quote, undefined, { id }), /child run quote with another id/],
+  ['tasks', (ctx, item) => ctx.run(price, item), /other arguments/],
+  ['commands', (ctx, item) => ctx.call(Wallet, item).add(1), /other arguments/],
+  ['questions', (ctx, question) => ctx.waitForSignal('price', { question, timeout: 1 }), /other arguments/],
+])('a run diverges if %s of one name change places', async (_, ask, expected) => {
+  expect(await replayError(orderOf(ask), orderOf(ask, ['paper', 'pen']))).toMatch(expected)
+})
+
+it.each([
+  ['gains', withoutSubject, withSubject],
+  ['loses', withSubject, withoutSubject],
+])('a run goes on if a step %s its subject', async (_, before, after) => {
+  expect(await replayError(orderOf(before), orderOf(after))).toBe('no error')
+})
