@@ -12,7 +12,7 @@ import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { StartSignal, ValueOrigin } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
-import { addressKey, addressOfWait, hiddenHandlerProblem } from '../reducers/inbox.js'
+import { addressKey, addressOfWait, closedUpdateProblem, hiddenHandlerProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
 import type { JoinedStart, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -88,6 +88,8 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
   const [id] = key
   if (isRepeated(update, key, openUpdates) || isRepeated(update, key, answeredUpdates)) return id
   expectReceiver(ctx, run, { name, isUpdate: true })
+  if (run.function.closedUpdates?.includes(name))
+    throw rejection('TOO_MANY_SIGNALS', `${ctx.id} ${closedUpdateProblem(name)}`)
   if (openUpdates.length >= OPEN_UPDATES_MAX)
     throw rejection(
       'TOO_MANY_SIGNALS',

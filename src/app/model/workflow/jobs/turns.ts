@@ -133,6 +133,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(closes && { closes }),
     ...(answers.length > 0 && { answered: answers.map(({ update }) => update) }),
     ...(published.length > 0 && { published }),
+    ...(turn.closedUpdates && { closedUpdates: turn.closedUpdates }),
     ...(warnings && { warnings }),
     ...(ending && { ending }),
     ...(isCleaningUp && { isCleaningUp }),

@@ -197,6 +197,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   delete state.hiddenHandlers
   delete state.job
   delete state.offer
+  delete state.closedUpdates
   advance(run, at)
 }
 

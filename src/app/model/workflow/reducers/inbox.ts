@@ -226,6 +226,12 @@ export function queuedAddressesOf(run: FunctionRun): string[] {
   return [...new Set(acknowledgedSignalsOf(run).map(addressKey))]
 }
 
+/** Says why a run admits no further update of a name. */
+export function closedUpdateProblem(name: string): string {
+  const problem = `has refused the update ${name} too often, and takes no more of them in this round`
+  return `${problem}; its function must return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`
+}
+
 /** Describes a handler that `ctx.patched` keeps from a run. `address` is a result of `addressKey`. */
 export function hiddenHandlerProblem(address: string): string {
   const [kind, name] = address.split('/')

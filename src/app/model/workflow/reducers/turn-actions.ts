@@ -73,6 +73,8 @@ export interface TurnActions {
   answers?: UpdateAnswer[]
   /** Each update arrives as the outcome of a step that waits for it. These steps' updates were refused. */
   rejects?: string[]
+  /** The names of the updates that the run must not admit any more in this round. */
+  closedUpdates?: string[]
   published?: PublishedValue[]
   warnings?: string[]
   ending?: Ending

@@ -15,7 +15,7 @@ import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
-import { keepUnseenSignals, reorderWaits, signalFor } from './inbox.js'
+import { closedUpdateProblem, keepUnseenSignals, reorderWaits, signalFor } from './inbox.js'
 import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
 
@@ -34,7 +34,16 @@ const REFUSALS_NAMED = 5
 export interface TurnEvent
   extends Pick<
     TurnActions,
-    'cancels' | 'lost' | 'unseen' | 'closes' | 'published' | 'warnings' | 'ending' | 'isCleaningUp' | 'isListenerUpdate'
+    | 'cancels'
+    | 'lost'
+    | 'unseen'
+    | 'closes'
+    | 'closedUpdates'
+    | 'published'
+    | 'warnings'
+    | 'ending'
+    | 'isCleaningUp'
+    | 'isListenerUpdate'
   > {
   readonly at: number
   /** The step whose outcome was delivered. */
@@ -61,6 +70,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   for (const wait of turn.closes ?? []) closeWait(run, wait, at)
   if (turn.isListenerUpdate && run.function.signals.length > 0) reorderWaits(run, at)
   for (const id of turn.answered ?? []) markAnswered(run.function, id)
+  for (const name of turn.closedUpdates ?? []) closeUpdate(run, name)
   for (const value of turn.published ?? []) publish(run.function, value)
   for (const warning of turn.warnings ?? []) warn(run, warning)
   applyEnding(run, turn)
@@ -167,6 +177,13 @@ function closeWait(run: FunctionRun, { name, status }: ClosedWait, at: number): 
   closeStep(run, node, 'delivered')
   delete node.outcomeEntry
   for (const old of index.members('closedWaits').slice(0, -CLOSED_WAITS_MAX)) removeStep(run, old)
+}
+
+function closeUpdate(run: FunctionRun, name: string): void {
+  const { closedUpdates = [] } = run.function
+  if (closedUpdates.includes(name)) return
+  run.function.closedUpdates = [...closedUpdates, name]
+  warn(run, `the run ${closedUpdateProblem(name)}`)
 }
 
 function markAnswered(state: FunctionState, id: string): void {

@@ -196,6 +196,8 @@ export interface FunctionState {
   /** The ids and data hashes of the updates that have no answer yet, and of the last few that have one. */
   openUpdates: SignalKey[]
   answeredUpdates: SignalKey[]
+  /** The names of the updates whose refusals would use up this round, and which the run no longer admits. */
+  closedUpdates?: readonly string[]
   published: Publication[]
   lastPublishedVersion: number
   /** The run's most recent warnings, such as that a step has failed and the function never received the failure. */

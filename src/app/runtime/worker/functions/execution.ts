@@ -59,6 +59,7 @@ import { OutgoingValues } from './outgoing-values.js'
 import { Patches } from './patches.js'
 import { Publications } from './publications.js'
 import { atTime, parseStored } from './received-values.js'
+import { RoundUsage } from './round-usage.js'
 import { lostBranchOf, type Scope, Scopes } from './scopes.js'
 import { type DeliveredOutcome, StepCauses } from './step-causes.js'
 import { StepPromise } from './step-promise.js'
@@ -82,7 +83,16 @@ const SKIPPED_MARK = '#skipped'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
-type TurnList = 'cancels' | 'lost' | 'unseen' | 'closes' | 'answers' | 'rejects' | 'published' | 'warnings'
+type TurnList =
+  | 'cancels'
+  | 'lost'
+  | 'unseen'
+  | 'closes'
+  | 'answers'
+  | 'rejects'
+  | 'closedUpdates'
+  | 'published'
+  | 'warnings'
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -146,8 +156,6 @@ export class Execution implements ContextTarget {
   isUnwinding = false
   /** Whether the next round would use a higher version of the function. Only live turns depend on it. */
   hasNewerVersion = false
-  /** The total size of the outcomes that the function has received. */
-  bytes = 0
   ending: Ending | null = null
   fault: Fault | null = null
   /** Called for a fault that occurs between two turns. */
@@ -156,6 +164,7 @@ export class Execution implements ContextTarget {
   readonly loadOutcome: FunctionCall['loadOutcome']
   readonly scopes: Scopes = new Scopes((steps) => this.guard('race', () => this.#cancel(steps)))
   readonly conditions: Conditions = new Conditions(this)
+  readonly usage = new RoundUsage()
   readonly causes = new StepCauses()
   readonly handlers: Handlers
   readonly listeners = new Listeners()
@@ -182,7 +191,6 @@ export class Execution implements ContextTarget {
   #keyWarning: { readonly message: string; isRecorded: boolean } | null = null
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
-  #stepCount = 0
   #shouldContinueAsNew = false
   /**
    * Becomes true with the first turn after `isUnwinding` was set. That turn gets a mark, so a replay sets this at the
@@ -271,7 +279,7 @@ export class Execution implements ContextTarget {
 
   /** Repeats a committed turn. Sets `fault` unless the function asks for the same steps. */
   async replayTurn(recorded: JournalTurn): Promise<void> {
-    this.#stepCount += this.listeners.noteRecorded(recorded)
+    this.usage.steps += this.listeners.noteRecorded(recorded)
     if (recorded.outcome === undefined && this.hasStarted) return
     const turn = await this.#runTurn(recorded.at, recorded.outcome, recorded)
     const history = this.listeners.historyOf(recorded)
@@ -372,7 +380,10 @@ export class Execution implements ContextTarget {
   }
 
   addRejection(step: string): void {
+    const name = messageNameOf(step)
     this.#record('rejects', step)
+    this.usage.countRefusal(name)
+    if (this.usage.isFloodedBy(name)) this.#record('closedUpdates', name)
   }
 
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void {
@@ -410,8 +421,7 @@ export class Execution implements ContextTarget {
 
   /** Becomes true once the round has used half of either limit, or has a newer version to go to, and then stays true. */
   shouldContinueAsNew(): boolean {
-    const isLong = 2 * this.#stepCount >= ROUND_STEPS_MAX || 2 * this.bytes >= ROUND_BYTES_MAX
-    this.#shouldContinueAsNew ||= this.#mark(CONTINUE_MARK, isLong || this.hasNewerVersion)
+    this.#shouldContinueAsNew ||= this.#mark(CONTINUE_MARK, this.usage.isHalfUsed || this.hasNewerVersion)
     return this.#shouldContinueAsNew
   }
 
@@ -650,7 +660,7 @@ export class Execution implements ContextTarget {
     const { step, bytes, error, cancelled } = outcome
     const open = this.#open.get(step)
     this.outgoing.closeStep(step)
-    this.bytes += bytes
+    this.usage.bytes += bytes
     if (!this.isOpen(step)) return
     this.causes.onOutcome(outcome, open?.promise.soleReaction)
     this.#maybeRecordKeyWarning()
@@ -834,8 +844,8 @@ export class Execution implements ContextTarget {
 
   /** Enforces the limits of a round, but only in live turns: what has been committed must always replay. */
   #countStep(): void {
-    this.#stepCount++
-    if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
+    this.usage.steps++
+    if (this.#recorded !== null || !this.usage.isExhausted) return
     const problem = `the function has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
     const advice = 'return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true'
     const handlerAdvice =

@@ -114,7 +114,10 @@ export class JournaledExecution {
 
   get bytes(): number {
     const largeBytes = [...this.#loaded.values()].reduce((sum, bytes) => sum + bytes, 0)
-    return this.#execution.bytes + Math.min(largeBytes, LARGE_VALUES_CACHE_SHARE * this.#ports.limits.executionBytesMax)
+    return (
+      this.#execution.usage.bytes +
+      Math.min(largeBytes, LARGE_VALUES_CACHE_SHARE * this.#ports.limits.executionBytesMax)
+    )
   }
 
   /** Pass null when the job ends. */

@@ -24,10 +24,10 @@ const TURNS_PER_SLICE = 200
  */
 const VERIFICATION_MAX = { replays: 16, turns: 256 }
 /**
- * Each refused update that the code would now accept costs one more replay. After this many, all the refusals of its
- * name are skipped at once.
+ * Each refused update that the code would now accept costs one more replay. Beyond both of these limits the run diverges,
+ * and needs a patch. Skipping all its refusals at once would lose what their handlers have counted.
  */
-const OUTDATED_REFUSALS_MAX = 32
+const OUTDATED_REFUSALS_MAX = { replays: 32, turns: 100_000 }
 
 /** Lets the event loop run. */
 export type Pause = () => Promise<void>
@@ -97,15 +97,13 @@ async function replaySkippingRefusals(
   pause: Pause,
 ): Promise<Execution> {
   const skipped = new Set<string>()
+  const skippedMax = Math.max(OUTDATED_REFUSALS_MAX.replays, OUTDATED_REFUSALS_MAX.turns / turns.length)
   for (;;) {
     const execution = new Execution(call, { skippedUpdates: skipped, unmarkedPatches })
     await replayTurns(execution, turns, pause)
     const step = execution.fault?.outdatedRefusal
-    if (step === undefined) return execution
+    if (step === undefined || skipped.size >= skippedMax) return execution
     skipped.add(step)
-    if (skipped.size >= OUTDATED_REFUSALS_MAX)
-      for (const each of turns.flatMap(({ rejects = [] }) => rejects))
-        if (messageNameOf(each) === messageNameOf(step)) skipped.add(each)
     await pause()
   }
 }
