@@ -27,10 +27,15 @@ describe('a signal that comes after its wait has lost a race', () => {
       await race(ctx)
       await ctx.sleep('work', '10s')
     }
-  const loses = thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))
+  const losesTo = (winner: Part) => thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), winner(ctx)]))
+  const loses = losesTo((ctx) => ctx.sleep('limit', '1s'))
 
   it.each<[string, Part]>([
     ['a timer', loses],
+    ['a timer with callbacks', losesTo((ctx) => ctx.sleep('limit', '1s').then(String).catch(String))],
+    ['a condition', losesTo((ctx) => ctx.condition(() => false, { timeout: '1s' }))],
+    ['ctx.race', losesTo((ctx) => ctx.race(() => ctx.run(echo, 1)))],
+    ['ctx.nonCancellable', losesTo((ctx) => ctx.nonCancellable(() => ctx.run(echo, 1)))],
     ['a task, in Promise.any', thenSleep((ctx) => Promise.any([ctx.run(echo, 1), ctx.waitForSignal('go')]))],
     ['a failure', thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.run(fail)]).catch(() => {}))],
     [

@@ -44,6 +44,7 @@ import type { Conditions } from './conditions.js'
 import type { Callbacks, HandlerSpec, Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'
 import type { Publications } from './publications.js'
+import { asContender } from './step-promise.js'
 import type { AskedStep, StepBody, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
 
@@ -103,6 +104,7 @@ export interface ContextTarget extends StepTarget {
   readonly conditions: Conditions
   readonly handlers: Handlers
   readonly publications: Publications
+  readonly calledCallbacks: WeakSet<object>
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
   /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
   indexInTurn(name: string): number
@@ -244,7 +246,7 @@ function messageMethods(target: ContextTarget) {
       target.guard('condition', () => {
         expectArgument('the predicate', predicate, 'a function')
         expectOptions(options, TIMEOUT_OPTION_TYPES)
-        return target.conditions.add(predicate, deadlineOf(options))
+        return asContender(target.conditions.add(predicate, deadlineOf(options)), target.calledCallbacks)
       }) ?? forever(),
     publish: (name: string, value: unknown, ...extra: unknown[]) =>
       target.guard(`publish(${quoted(name)})`, () => {
@@ -262,14 +264,14 @@ function scopeMethods(target: ContextTarget) {
     race: (...branches: (() => unknown)[]) =>
       target.guard('race', () => {
         if (branches.length > 0 && branches.every((branch) => typeof branch === 'function'))
-          return target.scopes.race(branches)
+          return asContender(target.scopes.race(branches), target.calledCallbacks)
         throw invalid('each argument must be a function that starts its steps, as in ctx.race(() => a(), () => b())')
       }) ?? forever(),
     nonCancellable: (body: () => unknown, ...extra: unknown[]) =>
       target.guard('nonCancellable', () => {
         expectArgument('the body', body, 'a function')
         expectNoExtraArguments('it', extra, 'it takes one function')
-        return target.scopes.nonCancellable(body)
+        return asContender(target.scopes.nonCancellable(body), target.calledCallbacks)
       }) ?? forever(),
   }
 }

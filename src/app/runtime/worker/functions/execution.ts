@@ -173,7 +173,7 @@ export class Execution implements ContextTarget {
   readonly #call: FunctionCall
   readonly #open = new OpenSteps()
   /** Shared by all `StepPromise`s, which use it to notice that another step has won a `Promise.race`. */
-  readonly #calledCallbacks = new WeakSet<object>()
+  readonly calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #skippedUpdates: ReadonlySet<string>
   /** The `output` schemas of the open steps that run children. */
@@ -342,7 +342,7 @@ export class Execution implements ContextTarget {
     const compared = spec.question === undefined ? values : [spec.question]
     const hash = compared.length > 0 ? hashOf(compared) : undefined
     const subject = body?.subject ?? spec.childId
-    const promise = new StepPromise(this.#calledCallbacks)
+    const promise = new StepPromise(this.calledCallbacks)
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
       this.#countStep()

@@ -79,7 +79,7 @@ export class StepPromise extends Promise<unknown> {
   override then<A = unknown, B = never>(fulfilled?: Callback<A>, rejected?: Callback<B>): Promise<A | B> {
     this.#reactions.push({ fulfilled, rejected })
     this.#noteCalledCallback({ fulfilled, rejected })
-    return this.#subscribe(fulfilled, rejected)
+    return asContender(this.#subscribe(fulfilled, rejected), this.#called)
   }
 
   settle(status: keyof Reaction, valueOrError: unknown): void {
@@ -106,6 +106,34 @@ export class StepPromise extends Promise<unknown> {
     this.#constructorReads = reads
     return derived
   }
+}
+
+/** For each contender, the callbacks that the steps of its execution have called. */
+const calledByContender = new WeakMap<object, WeakSet<object>>()
+
+const CONTENDER_PROTOTYPE = {
+  __proto__: Promise.prototype,
+  // biome-ignore lint/suspicious/noThenProperty: It is the prototype of promises.
+  then(this: Promise<unknown>, ...callbacks: Callback<unknown>[]): Promise<unknown> {
+    const called = calledByContender.get(this)!
+    const noting = callbacks.map((callback) => {
+      if (typeof callback !== 'function') return undefined
+      return (argument: unknown) => {
+        called.add(callback)
+        return callback(argument as never)
+      }
+    })
+    return asContender(super.then(...noting), called)
+  },
+}
+
+/**
+ * Makes a native promise note the callbacks that it calls, as a step does. A wait can then tell that it has lost a race to
+ * this *contender*, such as a condition or `ctx.sleep(…).then(…)`. Its timing stays the same.
+ */
+export function asContender<T>(promise: Promise<T>, called: WeakSet<object>): Promise<T> {
+  calledByContender.set(promise, called)
+  return Object.setPrototypeOf(promise, CONTENDER_PROTOTYPE)
 }
 
 /**
