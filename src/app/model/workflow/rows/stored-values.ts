@@ -97,8 +97,12 @@ function compareWithExample(
   const probe = paths.reduce((each, path) => withValueAt(each, path, sentAt(path)), value)
   const trial = resultOf(what, schema, probe)
   if (trial.issues !== undefined) {
-    const missing = trial.issues.filter((issue) => valueAt(value, pathOf(issue)) === undefined)
-    return missing.length > 0 ? parsedValue(what, { issues: missing }) : undefined
+    // A field that is missing, or still is what the caller has sent, cannot be the result of a transform that rejects it.
+    const untransformed = trial.issues.filter((issue) => {
+      const field = valueAt(value, pathOf(issue))
+      return field === undefined || isEqualValue(field, sentAt(pathOf(issue)))
+    })
+    return untransformed.length > 0 ? parsedValue(what, { issues: untransformed }) : undefined
   }
   const invalid = issues.filter((issue) => {
     const path = pathOf(issue)

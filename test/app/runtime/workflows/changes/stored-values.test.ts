@@ -68,6 +68,7 @@ describe('a parsed value, such as the input of continueAsNew,', () => {
     ['a missing field beside a transform, and no example', z.object({ a: count, b: count }), { a: 2 }, undefined],
     ['a retyped field beside a date', z.object({ a: z.date(), b: z.string() }), { a: new Date(0), b: 1 }, { b: 1 }],
     ['a field that has become a date', z.object({ b: z.date() }), { b: 'today' }, { b: 'today' }],
+    ['a field that was sent before its transform', z.object({ b: count }), { b: true }, { b: true }],
     ['a retyped field of Valibot', v.object({ b: v.string() }), { b: 1 }, { b: 1 }],
     ['a missing field of Valibot', v.object({ a: valibotCount, b: v.number() }), { a: 2 }, undefined],
     ['an invalid optional field', z.object({ a: count, b: z.number().optional() }), { a: 2, b: 'x' }, { a: '7' }],
