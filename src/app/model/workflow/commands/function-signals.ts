@@ -172,12 +172,16 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
 function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
   const { signals, unseen = [] } = run.function
   const { name, value, question = '', start } = signal
-  const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
+  const late = run.function.late?.signals ?? []
+  // Late signals stay in the run although their handler takes them, so they must leave the reserve to others.
+  const mayBeLate = start !== undefined && late.length > 0
+  const max = mayBeLate || openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
+  const count = signals.length + late.length
   const bytes = sizeOf(`the signal ${name}`, [name + question, value, ...(originOf(ctx, signal).sent ?? [])])
-  const held = [...signals, ...unseen.map((each) => each.signal), { bytes, start }]
+  const held = [...signals, ...late, ...unseen.map((each) => each.signal), { bytes, start }]
   const unreadBytes = held.reduce((sum, each) => sum + each.bytes + (each.start?.bytes ?? 0), 0)
-  if (signals.length < max.signals && unreadBytes <= max.bytes) return bytes
-  const problem = `${ctx.id} would have ${signals.length + 1} unread signals of ${unreadBytes} bytes`
+  if (count < max.signals && unreadBytes <= max.bytes) return bytes
+  const problem = `${ctx.id} would have ${count + 1} unread signals of ${unreadBytes} bytes`
   const expected = `expected at most ${UNREAD_MAX.signals} signals and ${UNREAD_MAX.bytes} bytes`
   throw rejection('TOO_MANY_SIGNALS', `${problem}; ${expected}: send less data, or wait until it has read some`)
 }

@@ -76,6 +76,7 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   const state = run.function
   if (discarded !== undefined) run.discarded = joinDiscarded(run.discarded, discarded)
   delete state.offer
+  delete state.late
   delete state.closedUpdates
   for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
     // A forced restart does not wait for a running attempt. The attempt may still have an effect, so mark it as

@@ -7,7 +7,6 @@
  * condition holds. A *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
-import { isAction } from '../graphs/graph.js'
 import { type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, type FunctionState, functionNodeOf, nodeAt, undoneBy } from '../state/run.js'
@@ -16,6 +15,7 @@ import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
 import { closedUpdateProblem, keepUnseenSignals, reorderWaits, signalFor } from './inbox.js'
+import { trackLateSignals } from './late-signals.js'
 import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
 
@@ -58,7 +58,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
   if (!turn.isListenerUpdate) keepUnseenSignals(run, turn.unseen ?? [], delivered)
-  watchForLateSignal(run, turn, delivered)
+  trackLateSignals(run, turn, delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
   if (delivered !== undefined) deliver(run, delivered, { askedForNothing })
   addSteps(run, steps, { at, after: delivered?.name ?? null })
@@ -89,23 +89,6 @@ function noteProgress(run: FunctionRun): void {
   if (functionNode.failure === undefined) return
   delete functionNode.failure
   touch(functionNode)
-}
-
-/**
- * Warns if a handler has taken a signal during the function's last step, as in a debounce that collects its items in an
- * array. The signal cannot go to a successor, because that step or the result may have used it (decision 0191).
- */
-function watchForLateSignal(run: FunctionRun, { steps = [], ending }: TurnEvent, delivered?: NodeState): void {
-  const state = run.function
-  const signal = delivered?.spec.type === 'handler' ? signalFor(run, delivered) : undefined
-  if (signal?.start !== undefined) state.signalWithoutWork = signal.name
-  const name = state.signalWithoutWork
-  if (name === undefined) return
-  const asksForWork = steps.some(({ spec }) => isAction(spec))
-  if (asksForWork || ending !== undefined) delete state.signalWithoutWork
-  if (asksForWork || ending?.type !== 'returned' || !isActionNode(delivered)) return
-  const problem = `the signal ${name} went to its handler during the last step, and may have had no effect`
-  warn(run, `${problem}; remove the handler before that step, so that such a signal starts the next run`)
 }
 
 /**

@@ -181,8 +181,11 @@ export interface FunctionState {
   signalKeys?: SignalKey[]
   /** How many signals the run has inherited from its predecessor. */
   inheritedCount?: number
-  /** The name of a signal that came with a start and went to a handler, if the function has asked for no work since. */
-  signalWithoutWork?: string
+  /**
+   * Set if a handler has taken the signal of a start during a step, and the function has not waited again. `signals` are
+   * those after which it has asked for no step at all. They count as unread if the run ends like this.
+   */
+  late?: { readonly name: string; signals: readonly QueuedSignal[] }
   /**
    * The signals that have left the inbox for waits which the function has not awaited, such as the loser of a
    * `Promise.race`. They count as unread if the run ends like this.

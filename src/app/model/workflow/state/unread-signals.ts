@@ -28,8 +28,8 @@ export interface SignalWithStart extends QueuedSignal {
 export function unreadSignalsOf(run: RunState): readonly QueuedSignal[] {
   const hasEnded = isFinished(run.status)
   if (run.function === undefined) return hasEnded ? unusedSignalsOfGraph(run) : []
-  const { unseen = [], signals } = run.function
-  return hasEnded ? [...unseen.map(({ signal }) => signal), ...signals] : signals
+  const { unseen = [], late, signals } = run.function
+  return hasEnded ? [...unseen.map(({ signal }) => signal), ...(late?.signals ?? []), ...signals] : signals
 }
 
 function unusedSignalsOfGraph(run: RunState): QueuedSignal[] {

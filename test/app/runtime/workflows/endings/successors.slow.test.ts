@@ -55,6 +55,16 @@ function debounce(next: (ctx: WorkflowContext) => Promise<unknown>) {
 }
 
 const DEBOUNCES: typeof IDLE_LOOPS = [
+  [
+    'a debounce with a handler',
+    async (ctx) => {
+      const items: unknown[] = []
+      let count = 0
+      ctx.onSignal('item', (item) => items.push(item))
+      while (await ctx.condition(() => items.length > count, { timeout: IDLE_MS })) count = items.length
+      await record(ctx, ...items)
+    },
+  ],
   ['a debounce', debounce((ctx) => ctx.waitForSignal('item', { timeout: IDLE_MS }))],
   [
     'a debounce whose last wait has lost Promise.race',
@@ -120,32 +130,6 @@ describe('a signal that comes before the ending is committed', () => {
         expect(Number(await run.result()) + (await shownSignalsOf(run)).length).toBe(acknowledged)
       },
     ))
-})
-
-describe('a debounce with a handler, which gets a signal during its last step,', () => {
-  const withLateSignal = (removesHandler: boolean, check: (entries: unknown, warnings: unknown) => void) => {
-    const main = workflow('main', { shards: 1 }, async (ctx) => {
-      const items: unknown[] = []
-      const remove = ctx.onSignal('item', (item) => items.push(item))
-      await ctx.sleep('quiet', IDLE_MS)
-      if (removesHandler) remove()
-      await Promise.all([record(ctx, ...items), ctx.child(forever, undefined, { id: `child-${items[0]}` })])
-    })
-    return withHost([main, forever, Ledger], async ({ app, cluster }) => {
-      await app.start(main, undefined, withItem(1))
-      await cluster.clock.sleep('1s')
-      await app.start(main, undefined, withItem(2))
-      await app.getRun(forever, 'child-1').signal('end')
-      await cluster.clock.sleep('2s')
-      check(await app.entity(Ledger, 'ann').query('entries'), (await app.getRun(main, 'ann').graph()).warnings)
-    })
-  }
-
-  it('has a warning', () =>
-    withLateSignal(false, (_, warnings) => expect(String(warnings)).toMatch(/item.*last step.*remove the handler/)))
-
-  it('passes the signal on if it follows that warning', () =>
-    withLateSignal(true, (entries, warnings) => expect([entries, warnings]).toEqual([[1, 2], undefined])))
 })
 
 describe('a successor', () => {

@@ -1,0 +1,103 @@
+import { describe, expect, it } from 'vitest'
+import { type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import { errorOf, upTo } from '../../entities/fixtures.js'
+import { PRODUCTION, type Scenario, withHost } from '../fixtures.js'
+import { Ledger, shownSignalsOf } from './fixtures.js'
+
+type Finish = (ctx: WorkflowContext, items: unknown[], removeHandler: () => void) => Promise<unknown>
+
+interface Fixture extends Scenario {
+  send(item: unknown): Promise<unknown>
+  /** Waits until all runs have ended, and returns what they have mailed. */
+  mailed(): Promise<unknown>
+}
+
+const mail = workflow('mail', { shards: 1 }, async (ctx, items: unknown[]) => {
+  await ctx.sleep('slow', '5s')
+  await ctx.call(Ledger, 'ann').add(...items)
+})
+const mailAll: Finish = (ctx, items) => ctx.child(mail, items)
+
+/** Sends the item 1 to a debounce, and calls `body` during the first step of `finish`. */
+function withDebounce(finish: Finish, body: (fixture: Fixture) => Promise<void>): Promise<void> {
+  const digest = workflow('digest', { shards: 1 }, async (ctx) => {
+    const items: unknown[] = []
+    const removeHandler = ctx.onSignal('item', (item) => items.push(item))
+    await ctx.sleep('quiet', '1s')
+    await finish(ctx, items, removeHandler)
+  })
+  const start = async (scenario: Scenario) => {
+    const { app, cluster } = scenario
+    const send = (data: unknown) =>
+      app.start(digest, undefined, { id: 'ann', reuseId: 'ifEnded', signal: { name: 'item', data } })
+    const mailed = () => cluster.clock.sleep('30s').then(() => app.entity(Ledger, 'ann').query('entries'))
+    await send(1)
+    await cluster.clock.sleep('2s')
+    await body({ ...scenario, send, mailed })
+  }
+  return withHost([digest, mail, Ledger], start, PRODUCTION)
+}
+
+describe('the signals that a handler takes during a step', () => {
+  it.each<[string, Finish]>([
+    ['returns after that step', mailAll],
+    [
+      'races that step against a deadline',
+      (ctx, items) =>
+        ctx.race(
+          () => ctx.child(mail, items),
+          () => ctx.sleep('deadline', '1h'),
+        ),
+    ],
+    ['uses them in its next step', (ctx, items) => ctx.child(mail, []).then(() => ctx.child(mail, items))],
+    [
+      'goes on until it has none left',
+      async (ctx, items) => {
+        while (items.length > 0) await ctx.child(mail, items.splice(0))
+      },
+    ],
+    [
+      'removes the handler before its last steps',
+      async (ctx, items, removeHandler) => {
+        removeHandler()
+        await ctx.child(mail, items)
+        await ctx.child(mail, [])
+      },
+    ],
+  ])('take effect once and in order, across a crash, if the function %s', (_, finish) =>
+    withDebounce(finish, async ({ hosts, send, mailed }) => {
+      await send(2)
+      await send(3)
+      await hosts[0]!.restart()
+      expect(await mailed()).toEqual([1, 2, 3])
+    }),
+  )
+
+  it('give the run a warning if only further steps follow, which may not use them', () =>
+    withDebounce(
+      (ctx, items) => ctx.child(mail, items).then(() => ctx.child(mail, [])),
+      async ({ app, send, mailed }) => {
+        await send(2)
+        await mailed()
+        const { warnings } = await app.getRun('digest', 'ann').graph()
+        expect(String(warnings)).toMatch(/item.*may have had no effect.*remove the handler/)
+      },
+    ))
+
+  it('are listed if the run is cancelled', () =>
+    withDebounce(mailAll, async ({ app, cluster, send, mailed }) => {
+      const run = app.getRun('digest', 'ann')
+      await send(2)
+      await cluster.clock.sleep('1s')
+      await run.cancel()
+      expect([await mailed(), await shownSignalsOf(run)]).toEqual([[], [2]])
+    }))
+
+  it('are refused once the run cannot keep more', () =>
+    withDebounce(mailAll, async ({ send, mailed }) => {
+      const errors: string[] = []
+      for (const _ of upTo(3)) errors.push(await errorOf(send('x'.repeat(45_000))))
+      expect(errors).toEqual(['no error', 'no error', expect.stringMatching(/^TOO_MANY_SIGNALS/)])
+      expect(await mailed()).toHaveLength(3)
+    }))
+})
