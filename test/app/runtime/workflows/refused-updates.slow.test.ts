@@ -20,7 +20,8 @@ describe('a flood of updates', () => {
 
   /** The losers of a race use up a round in few commits. */
   async function useSteps(ctx: WorkflowContext, hundreds: number): Promise<void> {
-    for (const _ of upTo(hundreds)) await ctx.race(...upTo(100).map((at) => () => ctx.sleep('nap', 1 + 60_000 * at)))
+    for (const _ of upTo(hundreds))
+      await ctx.race(...upTo(100).map((at) => () => ctx.sleep('nap', at === 1 ? 1 : '1h')))
   }
 
   it.each<[string, (ctx: WorkflowContext) => unknown]>([

@@ -17,7 +17,6 @@ import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/ty
 import type { ReadyOutcome, TurnReport } from '../../../model/workflow/jobs/function-protocol.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/jobs/function-work.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
-import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { PublishedValue, TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
 import { isWithdrawal, type JournalEntry, type JournalId, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
@@ -85,7 +84,7 @@ export class JournaledExecution {
   #failedUpdate: { readonly id: string; readonly error: unknown } | null = null
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
-  /** The result of `findHiddenHandlers`, which costs a replay, as of the first queued signal. */
+  /** The last result of `findHiddenHandlers`. That costs a replay, so it is repeated only to confirm a fault. */
   #hiddenHandlers: readonly string[] | undefined
 
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
@@ -257,10 +256,9 @@ export class JournaledExecution {
   async checkQueuedSignals(queued: readonly string[]): Promise<void> {
     const execution = this.#execution
     if (execution.patches.pending.length === 0 || execution.isUnwinding || execution.ending !== null) return
-    this.#hiddenHandlers ??= await this.findHiddenHandlers()
-    const active = execution.handlers.active.map(addressOfWait)
-    const hidden = this.#hiddenHandlers.filter((address) => !active.includes(address))
-    execution.fault ??= hiddenSignalFault({ queued, hidden })
+    if (this.#hiddenHandlers?.every((address) => !queued.includes(address))) return
+    this.#hiddenHandlers = await this.findHiddenHandlers()
+    execution.fault ??= hiddenSignalFault({ queued, hidden: this.#hiddenHandlers })
   }
 
   /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */
