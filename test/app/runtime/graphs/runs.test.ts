@@ -310,6 +310,7 @@ describe('bad input', () => {
         [(w) => w.run(any, { nested: w.waitForSignal('e') }), /Ref.* a separate argument/],
         [(w) => `${w.waitForSignal('e')}`, /a Ref has no value/],
         [(w) => Reflect.get(w.waitForSignal('e'), 'field'), /a Ref has no value/],
+        [(w) => w.run(any, { ...w.waitForSignal('e') }), /a Ref has no value/],
         [(w) => Promise.resolve(w.run(any)), /returned a promise/],
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],

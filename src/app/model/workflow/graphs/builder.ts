@@ -53,6 +53,8 @@ class Ref {
   constructor(nodes: readonly NodeSpec[], edge: Edge) {
     this.nodes = nodes
     this.edge = edge
+    // `{ ...ref }` would otherwise copy the fields above, in place of those of the result.
+    Object.defineProperty(this, 'value', { enumerable: true, get: refuseValue })
   }
 
   // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
@@ -61,10 +63,14 @@ class Ref {
       // `await`, `console.log` and the like read these properties of any object, which is no mistake of the user.
       const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
       if (isProbe) return Reflect.get(plain, name)
-      throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
+      return refuseValue()
     }
     Object.setPrototypeOf(Ref.prototype, new Proxy({}, { get }))
   }
+}
+
+function refuseValue(): never {
+  throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
 }
 
 /**

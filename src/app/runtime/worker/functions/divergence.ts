@@ -58,6 +58,12 @@ export function missingTimeout(step: string): string {
   return `the function has diverged: its wait ${step} has timed out, but the code gives it no timeout. ${advice}`
 }
 
+/** Builds the message for a map that has dropped the results which the code now expects. */
+export function missingResults(step: string): string {
+  const advice = 'Roll back, or guard the change with ctx.patched'
+  return `the function has diverged: the map ${step} ran with collect: false, but the code expects its results. ${advice}`
+}
+
 /** Builds the message for a stored value that does not pass the code's schema. */
 export function invalidStoredValue(problem: string): string {
   const advice = 'Roll back, or let the schema accept the stored value, for example with a constant default'

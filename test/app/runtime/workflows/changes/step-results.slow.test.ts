@@ -43,3 +43,9 @@ it.each([
 ])('a run goes on if a step %s its subject', async (_, before, after) => {
   expect(await replayError(orderOf(before), orderOf(after))).toBe('no error')
 })
+
+it('a run diverges if the code expects the results that a map has dropped', async () => {
+  const dropping = orderOf((ctx) => ctx.map(quote, [undefined], { collect: false }))
+  const collecting = orderOf((ctx) => ctx.map(quote, [undefined]))
+  expect(await replayError(dropping, collecting)).toMatch(/map quote ran with collect: false/)
+})
