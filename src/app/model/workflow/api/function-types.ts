@@ -52,7 +52,7 @@ export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency'
   /**
    * Says what the step is for, such as the id of an invoice. Its `idempotencyKey` then depends only on the run, the name
    * and this text, and is the same whenever the step is repeated after a restore. Within a run, a second step with the same
-   * name and subject still gets a key of its own.
+   * name and subject still gets a key of its own. A replay compares subjects, so changing one needs `ctx.patched`.
    *
    * A step that reads its key needs a subject, unless it is the first thing that its run does. Without one, the run is stuck
    * in development and tests, and gets a warning in production.
