@@ -363,7 +363,7 @@ export class Execution implements ContextTarget {
       spec,
       bytes,
       ...(hash && { hash }),
-      ...(subject !== undefined && { subjectHash: hashOf(subject) }),
+      ...(subject !== undefined && { subjectHash: hashOf(subject.toWellFormed()) }),
       ...(isAction(spec) && { cause: this.#causeOf(spec, { name, baseName, subject: body?.subject ?? hash }) }),
       ...(isRefused && { isRefused }),
     })

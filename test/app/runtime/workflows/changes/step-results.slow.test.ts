@@ -8,7 +8,8 @@ type Ask = (ctx: WorkflowContext, item: string) => Promise<unknown>
 
 const price = task('price', (_, item: string) => item.length)
 const quote = workflow('quote', { shards: 1 }, async (ctx) => ctx.runId.length)
-const withSubject: Ask = (ctx, item) => ctx.step('price', { subject: item }, () => item.length)
+/** The subject ends in half an emoji, as a shortened text may. */
+const withSubject: Ask = (ctx, item) => ctx.step('price', { subject: `${item}😀`.slice(0, -1) }, () => item.length)
 const withoutSubject: Ask = (ctx, item) => ctx.step('price', () => item.length)
 
 function orderOf(ask: Ask, items = ['pen', 'paper']) {
