@@ -26,7 +26,7 @@ const STATE_PER_COPY = {
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
   'is always empty, and never compared': ['NOTHING_STORED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
-  "only the host's copy makes a workflow's ctx": ['inspectorSession', 'scopeStorage'],
+  "only the host's copy makes a workflow's ctx": ['calledByContender', 'inspectorSession', 'scopeStorage'],
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
   "only the host's copy trims logs and output": ['lastActions', 'lastTrims', 'sinceFreeze'],
   "only the host's copy loads runs": ['stuckRuns'],
