@@ -16,7 +16,7 @@ x-settings: &settings
   HOLDFAST_JOIN: holdfast-0:7500,holdfast-1:7500,holdfast-2:7500
   HOLDFAST_ENDPOINTS: &endpoints holdfast-0:7400,holdfast-1:7400,holdfast-2:7400
 
-# The apps that may be deployed, separated by spaces. Each gets a certificate and a user. Give it a port in `runner` too.
+# The apps that may be deployed, separated by spaces. Each gets a certificate and a user. Add it to the flags of `runner` too.
 x-apps: &apps
   APPS: shop
 
@@ -114,11 +114,12 @@ services:
     command:
       - |
         roles=$$(holdfast role list)
-        create() { printf '%s\n' "$$roles" | cut -d ' ' -f 1 | grep -qxF "$$1" || holdfast user grant "$$@"; }
-        create runner 'runner:*'
+        exists() { printf '%s\n' "$$roles" | cut -d ' ' -f 1 | grep -qxF "$$1"; }
+        create() { exists "$$1" || holdfast user grant "$$@"; }
         create saver backup
         create prometheus monitor
         for app in $$APPS; do
+          exists $$app || holdfast user grant runner runner:$$app
           create $$app host:$$app "read:$$app/*" "write:$$app/*" "read:[\"$$app\",*]" "write:[\"$$app\",*]"
         done
     restart: on-failure:20
@@ -137,6 +138,7 @@ services:
       - --app-certs=/etc/holdfast/runner/apps
       - --metrics=0.0.0.0:7900
       - --host-ports=7100-7399
+      - --apps=shop
       - --http=shop=7800
     ports:
       - 127.0.0.1:7800:7800

@@ -49,7 +49,7 @@ Point a load balancer's health check at /readyz/APP on the --metrics port. On SI
 hands its apps and connections over to other runners. If it is killed, its hosts end with it.`,
     examples: [
       'holdfast runner --http shop=7800',
-      'holdfast runner --listen 10.0.0.5 --certs host-runner --app-certs apps --secrets-key secrets.key',
+      'holdfast runner --apps shop --listen 10.0.0.5 --certs host-runner --app-certs apps --secrets-key secrets.key',
     ],
     json: false,
   })

@@ -70,6 +70,7 @@ spec:
             - --metrics=0.0.0.0:7900
             - --memory=3GiB
             - --host-ports=7100-7399
+            - --apps=shop
             - --http=shop=7800
           env:
             - name: POD

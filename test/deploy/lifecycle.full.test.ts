@@ -425,6 +425,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       const append = (item: string, more: string[]) => ({ [item]: [item, ...more].join('\n      - ') })
       machine.edit('deploy/compose.yaml', {
         'APPS: shop': `APPS: shop ${apps.join(' ')}`,
+        '--apps=shop': `--apps=shop,${apps.join()}`,
         ...append(
           '--http=shop=7800',
           apps.map((app, index) => `--http=${app}=${ports[index]}`),

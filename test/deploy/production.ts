@@ -41,7 +41,7 @@ export class ProductionFixture extends TlsFixture {
     const appCerts = await this.folder()
     for (const app of this.#apps) cpSync(this.certs(`host-${app}`), join(appCerts, app), { recursive: true })
     const runner = await startRunnerService(await this.as('host-runner'), {
-      apps: null,
+      apps: this.#apps,
       appCerts,
       listen: '127.0.0.1',
       http: new Map(this.#apps.map((app) => [app, 0])),

@@ -20,7 +20,7 @@ it.each([
   const command = runnerCommand({} as Context)
   const flags = line.match(/--[\w-]+/g)
   expect(command.options.map(({ long }) => long)).toEqual(expect.arrayContaining(flags))
-  expect(flags).toEqual(expect.arrayContaining(['--certs', '--app-certs', '--secrets-key', '--listen']))
+  expect(flags).toEqual(expect.arrayContaining(['--apps', '--certs', '--app-certs', '--secrets-key', '--listen']))
   expect(Number.parseInt(graceSeconds, 10) * 1_000).toBeGreaterThan(command.opts().shutdownGracePeriod + 10_000)
 })
 
