@@ -22,7 +22,6 @@ export async function withCluster<T>(
     endpoints: endpointsOf(options, context.terminal.env),
     timeout: options.timeout,
     ...credentialsOf(options, context.terminal.env),
-    audit: true,
   })
   try {
     return await action(db)

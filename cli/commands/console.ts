@@ -42,6 +42,6 @@ function consoleSecurity(db: Holdfast, context: Context): ConsoleSecurity | unde
   const { kind = 'user' } = certificates.current.own ?? {}
   return {
     tls: kind === 'user' ? null : { certificates, allowsPlaintext: false, audit },
-    connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login, audit: true }),
+    connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login }),
   }
 }

@@ -94,7 +94,6 @@ hands its apps and connections over to other runners. If it is killed, its hosts
 
 async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerFlags, stop: AbortSignal) {
   const logger = processLogger('info')
-  // Unlike other commands, a runner does not ask for its writes to be audited: they are heartbeats and logs.
   const db = await connect({ endpoints: endpointsOf(flags, env), timeout: flags.timeout, ...credentialsOf(flags, env) })
   try {
     const memoryMb = flags.memory === undefined ? defaultMemoryMb() : Math.floor(flags.memory / MIB)

@@ -22,12 +22,6 @@ export interface CredentialOptions {
   readonly password?: string | undefined
   /** A token from `db.auth.login()`, instead of `user` and `password`. Calls fail once it has expired. */
   readonly token?: string | undefined
-  /**
-   * Records this client's writes in the audit log, like those of the command line.
-   *
-   * @defaultValue false
-   */
-  readonly audit?: boolean | undefined
 }
 
 export const expectedCredentials = {
@@ -35,7 +29,6 @@ export const expectedCredentials = {
   user: 'a string or undefined',
   password: 'a string or undefined',
   token: 'a string or undefined',
-  audit: 'true or false or undefined',
 } as const
 
 /**
@@ -45,12 +38,12 @@ export const expectedCredentials = {
  */
 export function credentialsFrom(options: CredentialOptions): CredentialOptions {
   const variable = (name: string) => process.env[`HOLDFAST_${name}`] || undefined
-  const { certs = variable('CERTS'), audit } = options
+  const { certs = variable('CERTS') } = options
   const isExplicit = (options.certs ?? options.user ?? options.password ?? options.token) !== undefined
   const { user, password, token } = isExplicit
     ? options
     : { user: variable('USER'), password: variable('PASSWORD'), token: variable('TOKEN') }
-  const all = { certs, user, password, token, audit }
+  const all = { certs, user, password, token }
   expectOptions(all, expectedCredentials)
   const problem = [
     (user === undefined) !== (password === undefined) &&
@@ -72,13 +65,11 @@ export async function dialerOptionsFor({
   user,
   password = '',
   token,
-  audit = false,
 }: CredentialOptions): Promise<DialerOptions> {
   const login = user !== undefined ? { user, password } : token === undefined ? null : { token }
   return {
     certificates: certs === undefined ? null : await Certificates.open(certs),
     authorization: login && (async () => formatAuthorization(login)),
-    wantsAudit: audit,
   }
 }
 

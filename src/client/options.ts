@@ -61,7 +61,6 @@ const known = {
     user: 'any',
     password: 'any',
     token: 'any',
-    audit: 'any',
     logger: 'any',
     timeout: 'strict',
     codec: 'any',

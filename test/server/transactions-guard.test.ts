@@ -31,9 +31,7 @@ function prepare({ anchor = k('k'), end = k('l') } = {}): WriteRequest {
 
 function guardOf(user: string, granted = ['read:k*', 'write:k*']): StreamGuard {
   const identity = { user, kind: 'user', permissions: () => new Permissions(granted) } as const
-  return new StreamGuard(
-    new Principal(identity, { from: '', wantsAudit: false }, { logRejection() {} } as unknown as AuditLog),
-  )
+  return new StreamGuard(new Principal(identity, { from: '' }, { logRejection() {} } as unknown as AuditLog))
 }
 
 it('the requests of a transaction survive encoding', () => {
@@ -57,7 +55,7 @@ it('a prepare is not audited as a completed write', () => {
   const outcomes: string[] = []
   const audit: Partial<AuditLog> = { logWrites: (_actor, _writes, outcome) => void outcomes.push(outcome) }
   const identity = { user: 'ann', kind: 'user', permissions: () => new Permissions(['write:k*']) } as const
-  const guard = new StreamGuard(new Principal(identity, { from: '', wantsAudit: true }, audit as AuditLog))
+  const guard = new StreamGuard(new Principal(identity, { from: '' }, audit as AuditLog))
   const plain = put('k', '')
   for (const request of [{ ...plain, transaction: prepare().transaction! }, plain]) {
     guard.admit(request)

@@ -66,9 +66,10 @@ export class GatewayGuard {
     { type, id, name, permission }: { type: string; id: string; name: string; permission: AppVerb },
     call: () => Promise<Reply>,
   ): Promise<Reply> {
-    if (!principal.isAudited && permission !== 'repair') return call()
+    const isRepair = permission === 'repair'
+    if (!isRepair && !principal.auditsCalls(this.#app)) return call()
     const audit = (outcome: string) =>
-      principal.logChange('call', outcome, { app: this.#app, type, idHash: hash(id), command: name })
+      principal.logCall('call', outcome, { app: this.#app, type, idHash: hash(id), command: name, isRepair })
     const reply = await call().catch((error: unknown) => {
       audit(error instanceof RejectedError ? 'REJECTED' : (error as HoldfastError).code)
       throw error
@@ -93,7 +94,7 @@ export class GatewayGuard {
     if (this.#isInsecure || (hasCredentials && this.tls !== null)) return this.#admit(credentials)
     // A visitor passes all checks of the cluster's permissions. The app's `expose` and hooks decide what it may do, as
     // they do without TLS, and it can never do more than the user as which this process runs.
-    if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from, wantsAudit: false }, this.#audit)
+    if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from }, this.#audit)
     this.#audit.logRejection(credentials.from, NO_VISITORS)
     throw unauthenticated(NO_VISITORS)
   }

@@ -366,6 +366,7 @@ export async function startApp(
   const releaseHostResources = async () => {
     await isolation?.close()
     metricsServer?.close()
+    security.audit.flush()
     await userCode.close()
     removeSigtermHandler?.()
   }

@@ -34,6 +34,7 @@ export class Permissions {
   readonly #verbs = new Set<Verb>()
   /** The permitted spans per verb. They are merged, so a request is allowed only if a single span covers it. */
   readonly #spans: Record<KeyVerb, Span[]> = { read: [], write: [] }
+  readonly #routineWrites: Span[] = []
   readonly #appPermissions = new Set<string>()
 
   /** @throws HoldfastError `INVALID_ARGUMENT`, naming the malformed permission. */
@@ -57,6 +58,11 @@ export class Permissions {
 
   allowsSpan(verb: KeyVerb, { start, end }: Span): boolean {
     return this.#spans[verb].some((granted) => granted.start <= start && compareEnds(end, granted.end) <= 0)
+  }
+
+  /** Whether the user writes this key all the time, as a host or runner. An admin's writes never count as routine. */
+  isRoutineWrite(key: Key): boolean {
+    return !this.has('admin') && this.#routineWrites.some((span) => contains(span, key))
   }
 
   allowsApp(verb: AppVerb, app: string, type: string): boolean {
@@ -116,8 +122,9 @@ export class Permissions {
     }
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
-    if (verb === 'host')
-      this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]), tupleKeySpan(deployKeys.home(app)))
+    if (verb !== 'host') return
+    this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]), tupleKeySpan(deployKeys.home(app)))
+    this.#routineWrites.push(rows)
   }
 
   /** Both verbs include `inspect`, read the code, and write their own rows (see src/platform/deploy/rows.ts). */
@@ -135,6 +142,7 @@ export class Permissions {
       'write',
       ...(verb === 'deploy' ? [index, home, deployed, spec, releases, code] : [plan, logs, runners]),
     )
+    if (verb === 'runner') this.#routineWrites.push(wake, plan, logs, runners)
     return true
   }
 

@@ -4,7 +4,7 @@ import { HoldfastError } from '../base/errors.js'
 import type { ClientId } from '../base/fair-pool.js'
 import type { Key } from '../base/ids.js'
 import type { WriteBody } from '../protocol/write.js'
-import type { Actor, AuditFields, AuditLog } from './audit.js'
+import type { Actor, AuditedCall, AuditFields, AuditLog } from './audit.js'
 import { keyDenial, suggestPermission } from './grants.js'
 import { type AppVerb, formatAppPermission, type KeyVerb, Permissions, type Verb } from './permissions.js'
 
@@ -40,15 +40,12 @@ export class Principal implements Actor {
   readonly identity: Identity
   readonly user: string
   readonly from: string
-  /** Whether the client asked for its writes to be audited, as the CLI and the console do. */
-  readonly wantsAudit: boolean
   readonly #audit: AuditLog
 
-  constructor(identity: Identity, { from, wantsAudit }: { from: string; wantsAudit: boolean }, audit: AuditLog) {
+  constructor(identity: Identity, { from }: { from: string }, audit: AuditLog) {
     this.identity = identity
     this.user = identity.user
     this.from = from
-    this.wantsAudit = wantsAudit
     this.#audit = audit
   }
 
@@ -57,9 +54,11 @@ export class Principal implements Actor {
     return { user: this.identity.kind === 'user' ? this.user : this.from, connection: this.from }
   }
 
-  /** Whether this caller's data writes are audited. An admin's always are, whichever client they use. */
-  get isAudited(): boolean {
-    return this.wantsAudit || (this.identity.kind === 'user' && this.identity.permissions().has('admin'))
+  /** Whether this caller's commands are audited. Those of every user are, except the app's own (decision 0231). */
+  auditsCalls(app: string): boolean {
+    if (this.identity.kind !== 'user') return false
+    const permissions = this.identity.permissions()
+    return permissions.has('admin') || !permissions.allowsApp('host', app, '*')
   }
 
   /** Returns false once the credentials are known to be invalid. Calling it also keeps the cached permissions fresh. */
@@ -116,9 +115,15 @@ export class Principal implements Actor {
     this.#audit.logChange(this, action, outcome, fields)
   }
 
-  /** Whether a batch is audited. A change to a deployment always is, whoever makes it. */
+  logCall(action: string, outcome: string, call: AuditedCall): void {
+    this.#audit.logCall(this, action, outcome, call)
+  }
+
+  /** Whether a batch is audited. Those of every user are, except what hosts and runners write to do their job. */
   auditsWrites(writes: WriteBody['writes']): boolean {
-    return this.isAudited || (this.identity.kind === 'user' && writes.some(({ key }) => appOfSpecKey(key) !== null))
+    if (this.identity.kind !== 'user') return false
+    const permissions = this.identity.permissions()
+    return writes.some(({ key }) => !permissions.isRoutineWrite(key))
   }
 
   logWrites(writes: WriteBody['writes'], outcome: string): void {

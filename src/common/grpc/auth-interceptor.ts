@@ -6,7 +6,6 @@ import { HoldfastError } from '../base/errors.js'
 import { FairPool } from '../base/fair-pool.js'
 import { subjectOf } from '../security/certificates.js'
 import type { Credentials } from '../security/credentials.js'
-import { AUDIT_KEY } from './dialer.js'
 import { holdfastErrorOf, statusOf } from './statuses.js'
 
 /** Calls that await authentication. Hosts share them fairly, and a call with a client certificate is never rejected. */
@@ -82,6 +81,5 @@ function credentialsOf(call: grpc.ServerInterceptingCallInterface, metadata: grp
     from: call.getPeer(),
     subject: subjectOf(call.getAuthContext().sslPeerCertificate ?? {}),
     authorization: metadata.get('authorization')[0]?.toString() ?? null,
-    wantsAudit: metadata.get(AUDIT_KEY).length > 0,
   }
 }

@@ -8,8 +8,6 @@ import { type CertificateSubject, type Certificates, hostMismatch } from '../sec
 import { channelOptions } from './methods.js'
 import { SOCKET_SIGNAL_OPTION, targetOf } from './name-resolver.js'
 
-/** The metadata key with which a client asks for its writes to be recorded in the audit log. */
-export const AUDIT_KEY = 'holdfast-audit'
 /** The metadata key with which a client asks a node to forward its stream. The value is the id of the target node. */
 export const FORWARD_KEY = 'holdfast-forward-to'
 /** The metadata key with which a node names the user of a stream that it forwards. It affects only load accounting. */
@@ -30,7 +28,6 @@ export interface DialerOptions {
   readonly allowPlaintext?: boolean
   /** Returns the `authorization` header for each call. It is sent only over TLS. */
   readonly authorization?: (() => Promise<string>) | null
-  readonly wantsAudit?: boolean
   /**
    * Whether the address is this process's own listener, in which case the host name in the certificate is not checked.
    */
@@ -77,7 +74,6 @@ export class Dialer {
 
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata()
-    if (this.#options.wantsAudit) metadata.set(AUDIT_KEY, 'true')
     return metadata
   }
 

@@ -13,7 +13,6 @@ export interface Credentials {
   readonly subject: Pick<CertificateSubject, 'kind' | 'name'> | null
   /** The Authorization header. It takes precedence over the certificate. */
   readonly authorization: string | null
-  readonly wantsAudit: boolean
 }
 
 /** Who a caller claims to be: either a user name from a verified certificate, or an unverified Authorization header. */

@@ -21,5 +21,5 @@ export function withTls(server: Server, tls: ListenerTls | null | undefined): Tl
 /** Extracts the client certificate and the Authorization header from an HTTP request. */
 export function credentialsOf({ socket, headers }: IncomingMessage): Credentials {
   const subject = socket instanceof TLSSocket && socket.authorized ? subjectOf(socket.getPeerCertificate() ?? {}) : null
-  return { from: addressOf(socket), subject, authorization: headers.authorization ?? null, wantsAudit: false }
+  return { from: addressOf(socket), subject, authorization: headers.authorization ?? null }
 }

@@ -16,9 +16,11 @@ const PRESENT_NAMES_MAX = 50
 export function causeOf({ cause, deleted, sends }: Commit): string {
   switch (cause.kind) {
     case 'call': {
-      const { name, caller } = cause.call
+      const { name, caller, user } = cause.call
       if (name === ':cancel') return 'call cancelled by its caller'
-      return caller === null ? `call ${name}` : `call ${name} by ${caller}`
+      const call = caller === null ? `call ${name}` : `call ${name} by ${caller}`
+      // The user comes first, because the sender has chosen the rest, and could push it out of sight.
+      return user === undefined ? call : `user ${user}: ${call}`
     }
     case 'timer':
       return timerLabel(cause.name)

@@ -17,7 +17,7 @@ import { silentLogger } from '../../../src/common/base/ports.js'
  */
 export async function serveToClusterUser(app: App, user: string, expose: HttpHandlerOptions['expose']) {
   const audit = new AuditLog(silentLogger, realClock)
-  const principal = new Principal(unrestrictedIdentity('user', user), { from: '127.0.0.1', wantsAudit: false }, audit)
+  const principal = new Principal(unrestrictedIdentity('user', user), { from: '127.0.0.1' }, audit)
   const security = { tls: { allowsPlaintext: true } as GatewayGuard['tls'], audit, admit: async () => principal }
   const run = <T>(_: unknown, action: () => T) => action()
   const deps = {

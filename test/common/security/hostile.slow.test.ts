@@ -5,8 +5,10 @@ import tls from 'node:tls'
 import { Packr } from 'msgpackr'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { graph, task } from '../../../src/app/index.js'
+import { hash } from '../../../src/app/model/entity/rows.js'
 import { encode } from '../../../src/app/model/entity/values.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 import { parseAddress } from '../../../src/common/process/addresses.js'
 import { freeAddress } from '../../server/support.js'
@@ -121,6 +123,36 @@ it('an admin is audited at the HTTP gateway, and when impersonating an entity', 
     .logged('audit')
     .filter(({ user, action, outcome }) => `${user} ${action} ${outcome}` === 'ops call OK')
   expect(calls).toMatchObject(Array(2).fill({ app: 'app', type: 'box', command: 'add' }))
+})
+
+it('a user who acts under another name is audited, and is named in the history', async () => {
+  const app = await fixture.open(await fixture.as('user-eve'))
+  await app.entity(Box, 'claimed').as('bob').add()
+  const line = { user: 'eve', action: 'call', command: 'add', idHash: hash('claimed'), outcome: 'OK' }
+  expect(fixture.logged('audit')).toContainEqual(expect.objectContaining(line))
+  expect((await fixture.cli('user-root', 'entity history box/claimed')).out).toContain('user eve: call add by bob')
+})
+
+it('a user cannot put another user into the history', async () => {
+  const request = { ...callRequest({ caller: 'bob', user: 'ops' }), id: 'forged' }
+  await retryUnavailable(() => sendToHost(eve, address, requestFrame(request)))
+  expect((await fixture.cli('user-root', 'entity history box/forged')).out).toContain('user eve: call add by bob')
+})
+
+it('the writes of any user are audited', async () => {
+  await (await fixture.as('user-eve')).put(deployKeys.wake('app'), null)
+  const line = { user: 'eve', action: 'write', writes: 1 }
+  await expect.poll(() => fixture.logged('audit')).toContainEqual(expect.objectContaining(line))
+})
+
+it.each([200, 3_000, 100_000])('a host answers arguments that are nested %i deep, and keeps serving', async (depth) => {
+  const args = Buffer.concat([Buffer.alloc(depth, 0x91), Buffer.of(0)])
+  const ofRun = (name: string) => ({ ...callRequest({ id: name + depth, name, args }), type: 'waiting', id: 'deep' })
+  const watch = { op: 'watch', type: 'box', id: 'x', view: 'n', args, isLive: false, cursors: [[null, null, 0, null]] }
+  const requests = [callRequest({ id: `${depth}`, args }), { ...QUERY, args }, watch, ofRun('start'), ofRun('signal')]
+  for (const request of requests)
+    expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(request)))).not.toBe(DISCONNECTED)
+  expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(QUERY)))).toBe('OK')
 })
 
 /** One call on a bare HTTP/2 connection, which sends all these messages at once and does not end. */

@@ -92,6 +92,8 @@ export interface LoggedCall {
   readonly id: string
   readonly name: string
   readonly caller: string | null
+  /** The user of the cluster who has sent the call, and has claimed `caller`. The app's own calls have none. */
+  readonly user?: string
   /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
   readonly argsHash?: string
 }

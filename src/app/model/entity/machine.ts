@@ -76,6 +76,8 @@ export interface Call {
   readonly issuedAt: number
   readonly name: string
   readonly caller: string | null
+  /** See `LoggedCall.user`. The host that has authenticated the call sets it. */
+  readonly user?: string
   /** The arguments, as an encoded array. */
   readonly args: Uint8Array
   /** Set if the caller generated the entity's id for this call, so that no other call can have created the entity. */
@@ -368,12 +370,13 @@ export class EntityMachine {
    * still owns the shard, and a retry of the call finds the same outcome in the log.
    */
   call(
-    { id, issuedAt, name, caller, args, traceparent }: Call,
+    { id, issuedAt, name, caller, user, args, traceparent }: Call,
     nowMs: number,
     argsHash?: string,
     { refusal, timeLimit }: CallGuards = {},
   ): CallStep {
-    const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
+    const named = user === undefined ? { id, name, caller } : { id, name, caller, user }
+    const call = argsHash === undefined ? named : { ...named, argsHash }
     const draft = this.beginStep({ kind: 'call', call }, Math.max(nowMs, issuedAt))
     const { commit } = draft
     if (traceparent !== undefined) commit.traceparent = traceparent

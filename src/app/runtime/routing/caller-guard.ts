@@ -29,6 +29,7 @@ interface AdmittedRequest {
   /** The peer has the `host` permission for the whole app. */
   readonly isTrusted: boolean
   readonly isAudited: boolean
+  readonly isRepair: boolean
 }
 
 /**
@@ -74,7 +75,7 @@ export class CallerGuard {
     // `minVersion` is the lowest version of the entity type's code that may serve the request. For an untrusted caller,
     // use 1, which allows any. A forged high version would stop every host from serving the shard.
     serve(request, isTrusted ? minVersion : 1, (reply) => {
-      if (isAudited) this.#audit(request, reply)
+      if (isAudited) this.#audit(admitted, reply)
       respond(isLongPoll(request) ? this.#recheckPermissions(request, reply) : reply)
     })
   }
@@ -82,13 +83,21 @@ export class CallerGuard {
   #admit(request: HostRequest): AdmittedRequest {
     const verbs = this.#requirePermissions(request)
     const isTrusted = this.#principal.identity.permissions().allowsApp('host', this.#directory.app, '*')
-    const isChange = request.op === 'calls' || request.op === 'report'
-    const isAudited = verbs.includes('repair') || (isChange && this.#principal.isAudited)
-    if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
+    const isChange = request.op === 'calls' || request.op === 'leases' || request.op === 'report'
+    const isRepair = verbs.includes('repair')
+    const isAudited = isRepair || (isChange && this.#principal.auditsCalls(this.#directory.app))
+    const admitted = { request, isTrusted, isAudited, isRepair }
+    if (request.op !== 'calls') return admitted
+    if (isTrusted) {
+      const { user, identity } = this.#principal
+      if (!isAudited || identity.kind !== 'user') return admitted
+      // A call that a host has forwarded keeps its user.
+      return { ...admitted, request: { ...request, calls: request.calls.map((call) => ({ user, ...call })) } }
+    }
     const isRun = this.#directory.entityTypes.get(request.type)?.category === 'workflow'
     const calls = request.calls.map((call) => this.#sanitizeCall(isRun ? withoutGraph(call) : call))
     // Drop `senderOutboxBytes`, with which a caller could evade backpressure.
-    return { request: { op: 'calls', type: request.type, id: request.id, calls }, isTrusted, isAudited }
+    return { ...admitted, request: { op: 'calls', type: request.type, id: request.id, calls } }
   }
 
   #requirePermissions(request: HostRequest): readonly AppVerb[] {
@@ -110,10 +119,11 @@ export class CallerGuard {
     const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
     if (issuedAt > latest)
       throw new HoldfastError('UNAVAILABLE', `the time of a call is ${issuedAt}, expected at most ${latest}`)
-    const scopedId = userScopedCallId(id, this.#principal.user)
+    const { user } = this.#principal
+    const scopedId = userScopedCallId(id, user)
     if (scopedId.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
     const restrictions = { ...(visitor && { visitor }), ...(expectedRun && { expectedRun }) }
-    return withTraceparent({ id: scopedId, issuedAt, name, caller, args, ...restrictions }, traceparent)
+    return withTraceparent({ id: scopedId, issuedAt, name, caller, user, args, ...restrictions }, traceparent)
   }
 
   /** Checks permissions again after a long poll, whose reply could reveal changes made after they were revoked. */
@@ -127,15 +137,15 @@ export class CallerGuard {
   }
 
   /** Entity ids are user data, so the audit log gets only their hash. The entity's own log has the details. */
-  #audit(request: HostRequest, reply: HostReply): void {
-    const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
+  #audit({ request, isRepair }: AdmittedRequest, reply: HostReply): void {
+    const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id), isRepair }
     const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
-    if (request.op === 'index') return this.#principal.logChange(`${request.action}Index`, outcome, target)
-    if (request.op !== 'calls') return this.#principal.logChange(request.op, outcome, target)
+    if (request.op === 'index') return this.#principal.logCall(`${request.action}Index`, outcome, target)
+    if (request.op !== 'calls') return this.#principal.logCall(request.op, outcome, target)
     const answered = reply.type === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
     for (const [at, { name }] of answered.entries()) {
       const callOutcome = reply.type === 'outcomes' ? codeOf(decode(reply.outcomes[at]!) as Outcome) : outcome
-      this.#principal.logChange('call', callOutcome, { ...target, command: name })
+      this.#principal.logCall('call', callOutcome, { ...target, command: name })
     }
   }
 }

@@ -66,6 +66,7 @@ const isCall = objectOf({
   issuedAt: isCount,
   name: isText,
   caller: orNull(isText),
+  user: anyOf(exactly(undefined), isText),
   args: isArguments,
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),

@@ -44,12 +44,11 @@ describe('a command over a socket', () => {
     const principal = {
       user: 'ann',
       identity: {},
-      isAudited: true,
+      auditsCalls: () => true,
       requireApp(permission: string) {
         if (permission !== 'call') throw new HoldfastError('PERMISSION_DENIED', `no ${permission}`)
       },
-      logChange: (_: string, outcome: string, { command }: { command: string }) =>
-        audited.push(`${command} ${outcome}`),
+      logCall: (_: string, outcome: string, { command }: { command: string }) => audited.push(`${command} ${outcome}`),
     }
     const guard = new GatewayGuard({ tls: {} } as never, { name: 'test' }, { host: '', port: 0 })
     guard.identify = async () => principal as never
