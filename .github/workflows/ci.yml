@@ -34,6 +34,21 @@ jobs:
           cache: npm
       - run: npm test
 
+  # The weekly run reports advisories that are published after a commit. This job installs nothing, and so runs no package's code.
+  audit:
+    name: Audit the dependencies
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - name: Packages that users install
+        run: npm audit --package-lock-only --omit=dev --audit-level=low
+      - name: Development tools
+        run: npm audit --package-lock-only --audit-level=high
+
   integration:
     runs-on: ubuntu-latest
     timeout-minutes: 60
