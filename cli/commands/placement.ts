@@ -11,7 +11,8 @@ import { type Terminal, writeResult } from '../output/terminal.js'
 
 /** With fewer replicas, a range cannot survive the failure of a node. */
 const FAULT_TOLERANT_REPLICAS = 3
-const CLEAR_SCREEN = '\x1b[H\x1b[J'
+/** These are bytes, because control characters in text are escaped. */
+const CLEAR_SCREEN = Buffer.from('\x1b[H\x1b[J')
 
 export function placementCommand(context: Context): Command {
   const spec = {
@@ -73,8 +74,9 @@ async function watch(db: Holdfast, terminal: Terminal, { json }: ClusterOptions)
     const comparable = isError || json || terminal.outputIsTty ? text : placementText(withoutLoad(report))
     if (comparable === last) continue
     last = comparable
+    if (!isError && terminal.outputIsTty && !json) await terminal.write(CLEAR_SCREEN)
     if (isError) terminal.note(`${text}\n`)
-    else await terminal.write(`${terminal.outputIsTty && !json ? CLEAR_SCREEN : ''}${text}\n`)
+    else await terminal.write(`${text}\n`)
   }
 }
 

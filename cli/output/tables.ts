@@ -5,7 +5,7 @@ export type Cell = string | number
 
 /** Formats aligned columns with headings and no borders, so that awk and grep can process the output. */
 export function table(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
-  const lines = [headings, ...rows].map((row) => row.map(String))
+  const lines = [headings, ...rows].map((row) => row.map((cell) => printable(String(cell))))
   const widths = headings.map((_, at) => lines.reduce((most, line) => Math.max(most, widthOf(line[at] ?? '')), 0))
   const padded = (cell: string, at: number) => cell + ' '.repeat(widths[at]! - widthOf(cell))
   return lines.map((line) => `${line.map(padded).join('  ').trimEnd()}\n`).join('')

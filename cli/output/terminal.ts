@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { errorCatalogue } from '../../src/common/base/errors.js'
+import { printable } from './printable.js'
 
 /** The exit code if the result cannot be printed. After a write, that leaves the caller with an unknown outcome. */
 const EXIT_OUTPUT_FAILED = errorCatalogue.OUTCOME_UNKNOWN.exit
@@ -40,6 +41,20 @@ export function processTerminal(): Terminal {
     env: process.env,
     input: process.stdin,
     inputIsTty: process.stdin.isTTY === true,
+  }
+}
+
+/**
+ * Escapes the control characters in all text for people, other than tabs and line ends. Much of that text quotes rows
+ * and errors from less trusted users, who could otherwise rewrite the screen or set the clipboard. Bytes, and results
+ * that go to a file or pipe, stay exact.
+ */
+export function withEscapedControls(terminal: Terminal): Terminal {
+  const escaped = (text: string) => text.replace(/(?!\t|\r?\n)\p{Cc}/gu, printable)
+  return {
+    ...terminal,
+    write: (output) => terminal.write(typeof output === 'string' && terminal.outputIsTty ? escaped(output) : output),
+    note: (text) => terminal.note(escaped(text)),
   }
 }
 
