@@ -2,6 +2,7 @@ import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { App, CreateAppOptions } from '../../src/app/index.js'
 import type { EntityCategory } from '../../src/app/model/entity/definition.js'
 import { decode } from '../../src/app/model/entity/values.js'
+import { listOfIntactApps } from '../../src/app/runtime/base/row-shapes.js'
 import { readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
@@ -58,7 +59,7 @@ export async function findTypes(
   category: EntityCategory | 'any',
   name?: string,
 ) {
-  const registered = await readEntityTypes(db, await selectApps(db, options.app))
+  const registered = await listOfIntactApps(await selectApps(db, options.app), (app) => readEntityTypes(db, [app]))
   const candidates = registered.filter((each) => category === 'any' || each.category === category)
   if (name === undefined) return candidates
   const matches = candidates.filter(({ type }) => type === name)

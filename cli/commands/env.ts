@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
-import { type EnvValue, runsApp } from '../../src/platform/deploy/rows.js'
+import type { EnvValue } from '../../src/platform/deploy/rows.js'
 import { encryptSecret, generateSecretsKey } from '../../src/platform/deploy/secrets.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import { readRunners } from '../../src/platform/deploy/status.js'
@@ -139,7 +139,7 @@ async function readSecret(terminal: Terminal): Promise<string> {
 
 /** Any runner of the app may have to decrypt the secret, so all of them must have the same key. */
 async function publicKeyOf({ db, clock, app }: DeployContext): Promise<string> {
-  const runners = (await readRunners(db, clock.wallMs())).filter((runner) => runsApp(runner, app))
+  const runners = await readRunners(db, app, clock.wallMs())
   if (runners.length === 0) {
     const advice = 'start one with `holdfast runner --secrets-key FILE`'
     throw new HoldfastError('UNAVAILABLE', `${app} has no runner to whose key the secret could be encrypted; ${advice}`)

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { taskLabel } from '../../src/app/model/workflow/api/task-label.js'
+import { listOfIntactApps } from '../../src/app/runtime/base/row-shapes.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
@@ -19,7 +20,7 @@ entities in its memory.`,
     .addOption(appOption('only the hosts of this app'))
     .action(async (options: AppCommandOptions) => {
       const hosts = await withCluster(context, options, async (db) =>
-        readHosts(db, await selectApps(db, options.app), Date.now()),
+        listOfIntactApps(await selectApps(db, options.app), (app) => readHosts(db, [app], Date.now())),
       )
       const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, serves, tasks }) => {
         const names = [...serves, ...Object.keys(tasks).filter((task) => taskLabel(task) === task)].join(',')

@@ -12,14 +12,18 @@ import { contains, covers, overlaps } from '../../src/common/base/span.js'
 /** @throws HoldfastError `INVALID_ARGUMENT` if deleting the key, now or with a TTL, would damage an app or a bucket. */
 export async function expectDeletable(db: Holdfast, key: KeyInput): Promise<void> {
   const stored = encodeKey(key)
-  if (contains(APP_ROWS_SPAN, stored) && !isWakeKey(stored)) throw appRowError(stored)
+  if (contains(APP_ROWS_SPAN, stored) && !isWakeKey(stored)) {
+    const { isMalformedRow } = await import('../../src/platform/deploy/row-shapes.js')
+    const entry = await db.getEntry(key)
+    if (entry === undefined || !isMalformedRow(entry)) throw appRowError(stored)
+  }
   if ((await findUpload(db, decodeKey(stored))) !== null) throw bucketRowError(stored)
 }
 
 /** Like `expectDeletable`, but for storing any value, which would also damage the head of a bucket's value. */
 export async function expectWritable(db: Holdfast, key: KeyInput): Promise<void> {
   const stored = encodeKey(key)
-  if (isWakeKey(stored)) throw appRowError(stored)
+  if (contains(APP_ROWS_SPAN, stored)) throw appRowError(stored)
   await expectDeletable(db, key)
   if (parseHeadKey(decodeKey(stored)) === null) return
   const existing = await db.getEntry<Uint8Array>(key, { raw: true })

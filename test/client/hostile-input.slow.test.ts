@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
+import { encodeTuple } from '../../src/common/base/tuple.js'
 import { HOSTILE_VALUES } from '../support/hostile-msgpack.js'
 import { times } from '../support/property.js'
 import type { DecodingJob, DecodingResult } from './hostile-input-worker.js'
@@ -56,13 +57,14 @@ const splice = fc.record({
   removed: fc.nat(2),
   inserted: fc.array(fc.oneof(telling, fc.nat(255)), { maxLength: 3 }),
 })
-const mutated = fc
-  .tuple(fc.oneof(packed, fc.constantFrom(...smallAttacks)), fc.array(splice, { maxLength: 3 }))
-  .map(([original, splices]) => {
+const mutationsOf = (originals: fc.Arbitrary<Uint8Array>) =>
+  fc.tuple(originals, fc.array(splice, { maxLength: 3 })).map(([original, splices]) => {
     const bytes = [...original]
     for (const { at, removed, inserted } of splices) bytes.splice(at % (bytes.length + 1), removed, ...inserted)
     return Uint8Array.from(bytes)
   })
+
+const mutated = mutationsOf(fc.oneof(packed, fc.constantFrom(...smallAttacks)))
 
 describe.each(['value', 'frame'] as const)('the decoder of a %s', (decoder) => {
   it('refuses every known attack', async () => {
@@ -80,6 +82,37 @@ describe.each(['value', 'frame'] as const)('the decoder of a %s', (decoder) => {
     expect(inflated).toEqual([])
     expect(results.filter((result) => result !== 'refused').length).toBeGreaterThan(inputs.length / 100)
   })
+})
+
+const bytesOf = (text: string) => new Uint8Array(Buffer.from(text, 'latin1'))
+const FILES = {
+  entry: 'app.js',
+  cwd: '',
+  files: [{ path: 'app.js', bytes: 1, chunks: ['a'] }],
+  emptyFolders: [],
+  links: [],
+}
+const LONG = 200_000
+/** Deep nesting, and the long runs on which a parser or a regular expression may take quadratic time. */
+const EXTREMES = [
+  ...['[', '{"a":', '\x05', '9', '"\\', 'Basic '].map((part) => part.repeat(LONG)),
+  ...[3_000, LONG].flatMap((depth) => ['['.repeat(depth) + ']'.repeat(depth), `${'\x91'.repeat(depth)}\0`]),
+  `1.${'0'.repeat(LONG)}1`,
+  `{"$bigint":"${'9'.repeat(LONG)}"}`,
+].map(bytesOf)
+
+it.each<[DecodingJob['decoder'], fc.Arbitrary<Uint8Array>]>([
+  ['value', packed],
+  ['json', fc.json().map(bytesOf)],
+  ['body', fc.oneof(fc.json(), fc.constant('{"$map":[[{"$bigint":"7"},{"$set":[{"$bytes":"AP8="}]}]]}')).map(bytesOf)],
+  ['key', fc.constant(bytesOf(encodeTuple([['$app', 'shop', null], -7, 2n ** 60n, 0.5, true, Uint8Array.of(0)])))],
+  ['delta', fc.constant(encodeValue([1, 'list', [2, 0, 3, [1, 2, ['x']]], 'text', [3, 1, 2, 'yz']], 'msgpack'))],
+  ['release', fc.constant(bytesOf(JSON.stringify(FILES)))],
+  ['login', fc.constantFrom('Basic YW5uOnNlY3JldA==', 'Bearer a.b').map(bytesOf)],
+])('the decoder of a %s keeps its limits on extreme and mutated inputs', async (decoder, valid) => {
+  const inputs = [...EXTREMES, ...fc.sample(mutationsOf(valid), times(1_000, 1, 30_000))]
+  const results = await decodeWithinLimits({ decoder, inputs })
+  expect(results.filter((result) => result !== 'refused').length).toBeGreaterThan(inputs.length / 100)
 })
 
 it.each<[string, unknown]>([

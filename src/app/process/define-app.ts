@@ -29,7 +29,7 @@ export interface ScalingSettings {
 
 /** A host needs about 80 MiB before it does any work. */
 const MEMORY_MB_MIN = 128
-const HOSTS_MAX = 1_000
+export const HOSTS_MAX = 1_000
 const BRAND = Symbol.for('holdfast.appConfig')
 
 /** The settings of a deployed app. They belong to a release, so a rollback restores them. */

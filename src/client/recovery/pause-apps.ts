@@ -21,8 +21,12 @@ export async function pauseRecoveredApps(
   try {
     for await (const { key, value, version } of db.scan<HomeRow>({ ...call, prefix: deployKeys.home() })) {
       if (versionMs(version as Version) >= atMs) continue
-      const pause = (pausedBy: HomeRow['pausedBy']) =>
-        db.put(key, { ...value, pausedBy }, { ...call, codec: 'msgpack' })
+      // An app with a malformed home cannot run anyway, and must not keep the others from being paused.
+      if (!Array.isArray(key) || typeof value?.cluster !== 'string') continue
+      const { cluster, restoredAtMs, firstGeneration } = value
+      const numbers = Object.entries({ restoredAtMs, firstGeneration }).filter(([, each]) => typeof each === 'number')
+      const home = { cluster: cluster.toWellFormed(), ...Object.fromEntries(numbers) }
+      const pause = (pausedBy: HomeRow['pausedBy']) => db.put(key, { ...home, pausedBy }, { ...call, codec: 'msgpack' })
       await pause('recovery')
       const epoch = await db.getEntry(appKeys.epoch((key as readonly unknown[]).at(-1) as string), call)
       if (value.pausedBy === undefined && (epoch?.version ?? 0) > lastSurviving) await pause('recovery under load')

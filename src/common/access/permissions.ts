@@ -24,6 +24,9 @@ const EXPECTED =
   `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]], whose numbers need no rounding; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
   `or APP/*; host:APP; deploy: or runner: with APP or *; or one of ${CLUSTER_VERBS.join(', ')}`
 
+/** The rows of the runners that run all apps. Other runners register under each of their apps (decision 0230). */
+const SHARED_RUNNERS = [deployKeys.runner(), deployKeys.runnerHeartbeat()].map((key) => tuplePrefix(encodeTuple(key)))
+
 /**
  * A parsed set of permissions such as `read:cart/*`, which answers authorization checks. See docs/reference/security.md.
  */
@@ -118,7 +121,7 @@ export class Permissions {
     if (verb === 'call' || verb === 'view') return
     if (type === '*') {
       const { state, releases, manifests, logs, runners } = deploymentSpans(app)
-      this.#addKeys('read', ...state, releases, manifests, logs, runners)
+      this.#addKeys('read', ...state, releases, manifests, logs, ...runners, ...SHARED_RUNNERS)
     }
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
@@ -140,9 +143,9 @@ export class Permissions {
     this.#addKeys('write', wake, manifests)
     this.#addKeys(
       'write',
-      ...(verb === 'deploy' ? [index, home, deployed, spec, releases, code] : [plan, logs, runners]),
+      ...(verb === 'deploy' ? [index, home, deployed, spec, releases, code] : [plan, logs, ...runners]),
     )
-    if (verb === 'runner') this.#routineWrites.push(wake, plan, logs, runners)
+    if (verb === 'runner') this.#routineWrites.push(wake, plan, logs, ...runners)
     return true
   }
 
@@ -191,7 +194,12 @@ function deploymentSpans(app: string) {
     manifests: prefix(deployKeys.manifest(app)),
     code: keyGroupPrefix([APP_KEY_TAG, '$code', ...scope]),
     logs: keyGroupPrefix([APP_KEY_TAG, '$logs', ...scope]),
-    runners: keyGroupPrefix([APP_KEY_TAG, '$runners']),
+    runners: [
+      prefix(deployKeys.appRunner(app)),
+      prefix(deployKeys.appRunnerHeartbeat(app)),
+      tupleKeySpan(deployKeys.runnersChanged()),
+      ...(app === '*' ? SHARED_RUNNERS : []),
+    ],
   }
 }
 

@@ -61,7 +61,9 @@ export const deployKeys = {
   logs: (app: string): Key => [[APP_KEY_TAG, '$logs', app]],
   runner: (...name: [string] | []): Key => [RUNNERS, 'members', ...name],
   runnersChanged: (): Key => [RUNNERS, 'membersChanged'],
-  runnerHeartbeat: (name: string): Key => [RUNNERS, 'heartbeats', name],
+  runnerHeartbeat: (...name: [string] | []): Key => [RUNNERS, 'heartbeats', ...name],
+  appRunner: (...appAndName: string[]): Key => [RUNNERS, 'appMembers', ...appAndName],
+  appRunnerHeartbeat: (app: string, ...name: [string] | []): Key => [RUNNERS, 'appHeartbeats', app, ...name],
 }
 
 const SPEC_PREFIX = storedKey(KEYSPACES.tuple, encodeTuple([...deployKeys.state(), 'spec']))
@@ -100,8 +102,10 @@ export function parseCodeKey(key: ScannedKey): { release: number; hash: string |
   return { release, hash }
 }
 
-/** Parses a key of `deployKeys.runner`. */
-export function parseRunnerKey(key: ScannedKey): { name: string } {
-  const [, , name] = key as [unknown, 'members', string]
-  return { name }
+/** Parses a key of `deployKeys.runner`, whose `app` is null, or of `appRunner`. Returns null for a malformed key. */
+export function parseRunnerKey(key: ScannedKey): { app: string | null; name: string } | null {
+  const [, table, ...rest] = Array.isArray(key) ? key : []
+  if (rest.some((element) => typeof element !== 'string')) return null
+  const [app, name, ...surplus] = table === 'members' ? [null, ...rest] : rest
+  return name === undefined || surplus.length > 0 ? null : { app, name }
 }

@@ -1,7 +1,9 @@
 /** The page frame and HTML components shared by all console pages. */
 
 import { describeLargeValue, isLargeValue } from '../../app/model/workflow/rows/large-values.js'
+import { ROW_DEPTH_MAX } from '../../app/runtime/base/row-shapes.js'
 import { valueToJson } from '../../client/data/value-json.js'
+import { isWithinDepth } from '../../common/base/checks.js'
 import { type Content, type Html, html, raw } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
@@ -232,6 +234,7 @@ export function count(number: number): string {
 /** Renders a value as JSON. Long values are collapsed unless `isOpen` is set. */
 export function value(data: unknown, { isOpen = false } = {}): Content {
   if (data === undefined) return null
+  if (!isWithinDepth(data, ROW_DEPTH_MAX)) return dim('nested too deeply to be shown')
   if (isLargeValue(data)) return dim(describeLargeValue(data))
   const json = valueToJson(data)
   const line = JSON.stringify(json)

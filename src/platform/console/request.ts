@@ -4,6 +4,7 @@ import { type EntityCategory, expectId } from '../../app/model/entity/definition
 import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } from '../../app/model/entity/rows.js'
 import { parseLabels } from '../../app/model/workflow/api/labels.js'
 import type { Labels } from '../../app/model/workflow/api/types.js'
+import { listOfIntactApps } from '../../app/runtime/base/row-shapes.js'
 import type { Problem } from '../../app/runtime/diagnostics/problems.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { valueFromJson } from '../../client/data/value-json.js'
@@ -117,7 +118,7 @@ export class ConsoleRequest {
   }
 
   async storedTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
-    const all = await readEntityTypes(this.db, await this.readableApps())
+    const all = await listOfIntactApps(await this.readableApps(), (app) => readEntityTypes(this.db, [app]))
     return all.filter(({ category }) => categories.includes(category))
   }
 

@@ -8,10 +8,13 @@
  *
  * The sum changes atomically with the batches, so retention reads only the keys that it deletes.
  */
+
+import { hasShape } from '../../app/runtime/base/row-shapes.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { LogLevel } from '../../common/base/ports.js'
+import { isLogBatch } from './row-shapes.js'
 
 export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
 /** Trimming frees a little more than necessary, so that not every later write needs it again. */
@@ -133,5 +136,7 @@ export async function* followLogs(db: Holdfast, app: string, query: LogQuery, si
 }
 
 function matching(lines: readonly LogLine[], { sinceMs = 0, run }: LogQuery): LogLine[] {
+  // No runner writes a malformed batch, so it has no line of the app.
+  if (!hasShape(lines, isLogBatch)) return []
   return lines.filter((line) => line.time >= sinceMs && (run === undefined || line.run === run || line.root === run))
 }

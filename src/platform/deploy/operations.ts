@@ -6,6 +6,7 @@
 import { expectName } from '../../app/model/entity/definition.js'
 import { messageOf } from '../../app/model/entity/outcome.js'
 import { encode } from '../../app/model/entity/values.js'
+import { readChecked } from '../../app/runtime/base/row-shapes.js'
 import { registerApp } from '../../app/runtime/routing/home.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
@@ -26,6 +27,7 @@ import {
   readManifests,
   releasesToKeep,
 } from './releases.js'
+import { isManifestRow } from './row-shapes.js'
 import {
   type AppSpec,
   DEPLOY_HEARTBEAT_MS,
@@ -222,7 +224,7 @@ async function waitForManifest(
       heartbeatMs = clock.monotonicMs()
       await sendHeartbeat(context, release)
     }
-    const found = await db.get<ManifestRow>(deployKeys.manifest(app, release))
+    const found = (await readChecked<ManifestRow>(db, deployKeys.manifest(app, release), isManifestRow))?.value
     expectReserved(context, await readSpec(context), release)
     return found === undefined || 'error' in found || isFinal(found) ? found : undefined
   })

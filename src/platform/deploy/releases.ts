@@ -1,5 +1,6 @@
 /** Stores, lists and deletes the releases of an app. */
 
+import { checkedValue, readChecked } from '../../app/runtime/base/row-shapes.js'
 import { readEntityTypes } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns } from '../../app/runtime/storage/inspect/runs.js'
 import { deployKeys, parseReleaseKey } from '../../common/base/app-keys.js'
@@ -8,6 +9,7 @@ import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import type { Manifest } from './manifest.js'
 import { sweepReleaseData } from './release-data.js'
+import { isManifestRow, isReleaseRow } from './row-shapes.js'
 import type { ManifestRow, ReleaseRow } from './rows.js'
 import { readSpec, updateSpec } from './spec.js'
 import type { DeployContext, ReleaseInfo } from './types.js'
@@ -20,7 +22,8 @@ export type Manifests = ReadonlyMap<number, Manifest>
 
 /** Reads the manifests of the given releases, leaving out those that have been deleted. */
 export async function readManifests({ db, app }: AppStore, releases: readonly number[]): Promise<Manifests> {
-  const rows = await Promise.all(releases.map((release) => db.get<ManifestRow>(deployKeys.manifest(app, release))))
+  const read = (release: number) => readChecked<ManifestRow>(db, deployKeys.manifest(app, release), isManifestRow)
+  const rows = (await Promise.all(releases.map(read))).map((entry) => entry?.value)
   return new Map(rows.flatMap((row, at) => (row && 'manifest' in row ? [[releases[at]!, row.manifest] as const] : [])))
 }
 
@@ -97,8 +100,12 @@ export function noSuchRelease(app: string, release: number): HoldfastError {
 
 async function readReleaseRows({ db, app }: AppStore) {
   const rows = []
-  for await (const { key, value, version } of db.scan<ReleaseRow>({ prefix: deployKeys.release(app) }))
-    rows.push({ ...value, release: parseReleaseKey(key).release, createdAt: versionMs(version as Version) })
+  for await (const { key, value, version } of db.scan({ prefix: deployKeys.release(app) }))
+    rows.push({
+      ...checkedValue<ReleaseRow>({ key, value }, isReleaseRow),
+      release: parseReleaseKey(key).release,
+      createdAt: versionMs(version as Version),
+    })
   return rows.reverse()
 }
 

@@ -15,9 +15,11 @@
  * | `[['$app', '$code', app, release], part]` | a part of the release's code: its `FileIndex` | deployer |
  * | `[['$app', '$code', app, release], 'chunks', at]` | a page of its chunk list (see release-data.ts) | deployer |
  * | `[['$app', '$code', app, owner, hash]]` | a compressed chunk of a file | deployer |
- * | `[R, 'members', name]` | `RunnerRow` | runners |
- * | `[R, 'membersChanged']` | null: rewritten with every change to `members` | runners |
- * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners |
+ * | `[R, 'members', name]` | `RunnerRow` | runners of all apps |
+ * | `[R, 'appMembers', app, name]` | `RunnerRow` | runners with `--apps` |
+ * | `[R, 'membersChanged']` | null: rewritten with every change to these two | runners |
+ * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners of all apps |
+ * | `[R, 'appHeartbeats', app, name]` | `RunnerHeartbeat`, without details of other apps | runners with `--apps` |
  *
  * The `state` rows of all apps are adjacent, so that a runner follows all apps with one watch. They are grouped by kind,
  * so that a permission can cover all plans and no spec.

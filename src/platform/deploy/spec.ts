@@ -1,9 +1,11 @@
 import { expectName } from '../../app/model/entity/definition.js'
+import { readChecked } from '../../app/runtime/base/row-shapes.js'
 import { beingDeletedError } from '../../app/runtime/routing/incarnation.js'
 import type { BatchOperation } from '../../client/types.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, parseReleaseKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { applyRollback } from './failure.js'
+import { isPlan, isSpec } from './row-shapes.js'
 import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan } from './rows.js'
 import type { DeployContext } from './types.js'
 
@@ -24,7 +26,7 @@ export async function readAppRows(store: AppStore): Promise<{ spec: AppSpec; pla
 
 /** Whether runners manage the app, which includes one that is being deleted. */
 export async function hasDeployment({ db, app }: AppStore): Promise<boolean> {
-  const spec = await db.get<AppSpec>(deployKeys.spec(app))
+  const spec = (await readChecked<AppSpec>(db, deployKeys.spec(app), isSpec))?.value
   return spec !== undefined && spec.deletion !== 'done'
 }
 
@@ -56,11 +58,21 @@ export async function updateSpec(
 /** Reads the plan first. A later plan might no longer hold a rollback that the spec does not hold yet. */
 export async function readVersionedRows({ db, app }: AppStore) {
   expectName('the app', app)
-  const planEntry = await db.getEntry<Plan>(deployKeys.plan(app))
-  const specEntry = await db.getEntry<AppSpec>(deployKeys.spec(app))
-  const plan = planEntry?.value ?? EMPTY_PLAN
-  const spec = applyRollback(specEntry?.value ?? EMPTY_SPEC, plan)
+  const planEntry = await readChecked<Plan>(db, deployKeys.plan(app), isPlan)
+  const specEntry = await readChecked<AppSpec>(db, deployKeys.spec(app), isSpec)
+  const plan = { ...EMPTY_PLAN, ...planEntry?.value }
+  const stored = specEntry?.value ?? (planEntry && (await recoverCounters({ db, app }, plan)))
+  const spec = applyRollback({ ...EMPTY_SPEC, ...stored }, plan)
   return { spec, plan, specVersion: specEntry?.version ?? 0, planVersion: planEntry?.version ?? 0 }
+}
+
+/** A plan without a spec means that an operator has deleted a malformed spec. Its numbers must not be used again. */
+async function recoverCounters({ db, app }: AppStore, plan: Plan): Promise<Partial<AppSpec>> {
+  const releases = { start: deployKeys.release(app, 0), end: deployKeys.release(app, Number.MAX_SAFE_INTEGER) }
+  let lastReserved = 0
+  for await (const { key } of db.scan({ ...releases, keysOnly: true, reverse: true, limit: 1 }))
+    lastReserved = parseReleaseKey(key).release
+  return { generation: plan.generation + 1, lastReserved }
 }
 
 /** Writes a batch of MessagePack rows. Returns its version, or null if one of its conditions does not hold. */

@@ -3,15 +3,15 @@
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { readApps } from '../../app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../client/types.js'
-import { deployKeys, parseRunnerKey } from '../../common/base/app-keys.js'
+import { deployKeys } from '../../common/base/app-keys.js'
 import { COPY_VERSION } from '../../common/base/brand.js'
-import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
 import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
 import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
+import { readRegistrations, withHeartbeat } from './runner-registry.js'
 import { hasDeployment, readAppRows } from './spec.js'
 import type { AppStatus, DeployContext } from './types.js'
 
@@ -21,22 +21,20 @@ const CRASH_SHOWN_MS = 60_000
 
 export type RunnerInfo = RunnerRow & RunnerHeartbeat & { readonly name: string }
 
-/** Lists the runners that have written a heartbeat shortly before `nowMs`. */
-export async function readRunners(db: Holdfast, nowMs: number): Promise<RunnerInfo[]> {
-  const withHeartbeats = [...(await readRunnerRows(db))].map(async ([name, row]) => {
-    const heartbeat = await db.getEntry<RunnerHeartbeat>(deployKeys.runnerHeartbeat(name))
-    const isAlive = heartbeat !== undefined && nowMs - versionMs(heartbeat.version as Version) < RUNNER_LISTED_MS
-    return isAlive ? [{ name, ...row, ...heartbeat.value }] : []
-  })
-  return (await Promise.all(withHeartbeats)).flat()
+/** Lists the runners of an app that have written a heartbeat shortly before `nowMs`. */
+export async function readRunners(db: Holdfast, app: string, nowMs: number): Promise<RunnerInfo[]> {
+  return (await readLiveRegistrations(db, [app], nowMs)).filter((runner) => runsApp(runner, app))
 }
 
-/** Reads the registrations of all runners, by name. */
-export async function readRunnerRows(db: Holdfast): Promise<Map<string, RunnerRow>> {
-  const rows = new Map<string, RunnerRow>()
-  for await (const { key, value } of db.scan<RunnerRow>({ prefix: deployKeys.runner() }))
-    rows.set(parseRunnerKey(key).name, value)
-  return rows
+/** Like `readRunners`, for several apps, or with null for all. A runner appears once for each of its registrations. */
+export async function readLiveRegistrations(
+  db: Holdfast,
+  apps: readonly string[] | null,
+  nowMs: number,
+): Promise<RunnerInfo[]> {
+  const registrations = await readRegistrations(db, apps)
+  const runners = await Promise.all(registrations.map((each) => withHeartbeat(db, each)))
+  return runners.filter((each) => each !== null).filter(({ version }) => nowMs - versionMs(version) < RUNNER_LISTED_MS)
 }
 
 /** Lists the names of the apps that runners manage. */
@@ -55,21 +53,19 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
   const [{ spec, plan }, { pause }, runners] = await Promise.all([
     readAppRows({ db, app }),
     readHome(db, app),
-    readRunners(db, nowMs),
+    readRunners(db, app, nowMs),
   ])
-  const ownRunners = runners.filter((runner) => runsApp(runner, app))
   const hosts = plan.hosts.flatMap(({ proxyKey: _secret, ...host }) => {
     const runner = runners.find(({ name }) => name === host.runner)
     if (runner === undefined) return []
     const load = runner.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
-    const unreachable =
-      explainPartition(runner, ownRunners) ?? explainWrongCertificate(app, { ...host, load }, ownRunners)
+    const unreachable = explainPartition(runner, runners) ?? explainWrongCertificate(app, { ...host, load }, runners)
     return [{ ...host, load, unreachable }]
   })
   // A runner that cannot be reached loses its hosts, unless they are the only ones.
-  const partitions = ownRunners.map((runner) => explainPartition(runner, ownRunners))
+  const partitions = runners.map((runner) => explainPartition(runner, runners))
   const unreachable = [...hosts.map((host) => host.unreachable), ...partitions].find((each) => each !== null)
-  const hasRunner = ownRunners.some(({ isDraining }) => !isDraining)
+  const hasRunner = runners.some(({ isDraining }) => !isDraining)
   const ofHosts =
     obstacle(app, spec, { hasRunner }) ?? (await plannedState(db, app, { spec, plan, unreachable }, nowMs))
   const [state, reason] = pause === null ? ofHosts : pausedState(app, pause, ofHosts)

@@ -3,7 +3,6 @@ import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
-import { runsApp } from './rows.js'
 import { noRunnerMessage, type RunnerInfo, readRunners } from './status.js'
 import type { DeployContext } from './types.js'
 
@@ -27,8 +26,7 @@ export async function poll<T>(
 
 /** Lists the live runners of the app. */
 export async function readAppRunners(context: DeployContext): Promise<RunnerInfo[]> {
-  const runners = await readRunners(context.db, await readClusterTime(context))
-  return runners.filter((runner) => runsApp(runner, context.app))
+  return readRunners(context.db, context.app, await readClusterTime(context))
 }
 
 /** Waits briefly for a live runner of the app. Throws `UNAVAILABLE` if none appears. */

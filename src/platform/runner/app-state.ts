@@ -1,4 +1,5 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
+import { hasShape, isHomeRow, readChecked } from '../../app/runtime/base/row-shapes.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
 import type { Entry, Holdfast } from '../../client/types.js'
 import { deployKeys, type HomeRow, parseStateKey } from '../../common/base/app-keys.js'
@@ -6,6 +7,7 @@ import { applyRollback } from '../deploy/failure.js'
 import { withoutInheritedSecrets } from '../deploy/inherited-secrets.js'
 import { openChunks, readCode } from '../deploy/release-data.js'
 import { type Manifests, noSuchRelease, readManifests } from '../deploy/releases.js'
+import { isPlan, isReleaseRow, isSpec } from '../deploy/row-shapes.js'
 import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan, type ReleaseRow } from '../deploy/rows.js'
 import type { ReleaseSource } from './ports.js'
 
@@ -16,6 +18,8 @@ export class AppState {
   /** The spec that is in effect, which differs from the stored one after an automatic rollback. */
   spec: AppSpec | null = null
   plan = EMPTY_PLAN
+  /** False if the stored plan is malformed or was deleted. The scaler then writes `plan` again. */
+  isPlanIntact = true
   readonly versions = { home: 0, spec: 0, plan: 0, wake: 0 }
   readonly #onChange: () => void
   #storedSpec: AppSpec | null = null
@@ -31,16 +35,24 @@ export class AppState {
     const { row } = parseStateKey(key)
     if (!(version > this.versions[row])) return
     this.versions[row] = version
-    if (row === 'spec') this.#storedSpec = { ...EMPTY_SPEC, ...(value as AppSpec) }
-    if (row === 'plan') this.plan = { ...EMPTY_PLAN, ...(value as Plan) }
+    // After a malformed row, the app keeps running as it is, and its status names the row.
+    if (row === 'spec' && hasShape(value, isSpec)) this.#storedSpec = { ...EMPTY_SPEC, ...(value as AppSpec) }
+    if (row === 'plan') this.isPlanIntact = hasShape(value, isPlan)
+    if (row === 'plan' && this.isPlanIntact) this.plan = { ...EMPTY_PLAN, ...(value as Plan) }
     this.spec = this.#storedSpec && applyRollback(this.#storedSpec, this.plan)
     this.#onChange()
   }
 
   /** Catches up without waiting for the watch. */
   async refresh(): Promise<void> {
+    const planVersion = this.versions.plan
     const reads = [deployKeys.spec, deployKeys.plan].map((keyOf) => this.db.getEntry(keyOf(this.app)))
-    for (const entry of await Promise.all(reads)) if (entry !== undefined) this.apply(entry)
+    const [spec, plan] = await Promise.all(reads)
+    for (const entry of [spec, plan]) if (entry !== undefined) this.apply(entry)
+    const isPlanDeleted = plan === undefined && planVersion > 0 && planVersion === this.versions.plan
+    if (!isPlanDeleted) return
+    this.versions.plan = 0
+    this.isPlanIntact = false
   }
 
   /** Returns the manifests of a spec's releases. They are immutable, so they are read again only if the list changes. */
@@ -52,10 +64,10 @@ export class AppState {
   /** Describes a release for the `Processes` port. `version` is the store version of its row. */
   async source(spec: AppSpec, release: number): Promise<{ source: ReleaseSource; version: number }> {
     const { db, app } = this
-    const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
+    const entry = await readChecked<ReleaseRow>(db, deployKeys.release(app, release), isReleaseRow)
     if (entry === undefined) throw noSuchRelease(app, release)
     // The watch may lag, and a host that is started for a resume must get its secrets.
-    const home = await db.get<HomeRow>(deployKeys.home(app))
+    const home = (await readChecked<HomeRow>(db, deployKeys.home(app), isHomeRow))?.value
     const env = withoutInheritedSecrets(spec.env, { home, cluster: await clusterIdOf(db) })
     const content = { readCode: () => readCode(this, release), openChunks: () => openChunks(this, release) }
     return { source: { ...entry.value, ...content, app, release, env }, version: entry.version }

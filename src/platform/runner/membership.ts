@@ -7,8 +7,17 @@ import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { type RunnerHeartbeat, type RunnerRow, runsApp } from '../deploy/rows.js'
+import {
+  heartbeatFor,
+  keysOfRegistration,
+  type Registration,
+  type RegistrationId,
+  type ReportedRunner,
+  readRegistrations,
+  withHeartbeat,
+} from '../deploy/runner-registry.js'
 import { tryBatch } from '../deploy/spec.js'
-import { type RunnerInfo, readRunnerRows } from '../deploy/status.js'
+import type { RunnerInfo } from '../deploy/status.js'
 import type { RunnerPorts } from './ports.js'
 import type { RunnerOptions } from './types.js'
 
@@ -26,9 +35,12 @@ const MONITORED_PEERS = 2
 const NO_ANSWER: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN']
 /** A peer's heartbeat is normally younger than this when it is read. */
 const RECENT_MS = 1_400
+/** Any runner may rewrite the marker, which must not keep this one from writing its heartbeat. */
+const MARKER_CONFLICTS_MAX = 5
 const MEMBERS_CHANGED: BatchOperation = { put: deployKeys.runnersChanged(), value: null }
 
-type Peer = RunnerInfo & { readonly version: Version }
+/** A runner that shares several apps with this one is a peer for each of them. */
+type Peer = ReportedRunner
 
 interface MembershipDeps {
   report(): RunnerHeartbeat
@@ -50,7 +62,10 @@ export class Membership {
   readonly #row: RunnerRow
   readonly #report: () => RunnerHeartbeat
   readonly #plannedRunners: MembershipDeps['plannedRunners']
-  #members = new Map<string, RunnerRow>()
+  readonly #ownIds: readonly RegistrationId[]
+  #members: readonly Registration[] = []
+  /** By name, the last heartbeats of the expired runners that are still registered. */
+  readonly #expired = new Map<string, Version>()
   #markerVersion = 0
   #peers: readonly Peer[] = []
   /** The version of the marker for which `#peers` was read. */
@@ -66,8 +81,10 @@ export class Membership {
   #hasLeft = false
 
   constructor(ports: RunnerPorts, options: RunnerOptions, { report, plannedRunners }: MembershipDeps) {
-    const { name, apps, memoryMb, publicKey, platform, address, probeAddress, httpApps = [] } = options
+    const { name, memoryMb, publicKey, platform, address, probeAddress, httpApps = [] } = options
+    const apps = options.apps && [...new Set(options.apps)]
     this.name = name
+    this.#ownIds = (apps ?? [null]).map((app) => ({ app, name }))
     this.#ports = ports
     this.#plannedRunners = plannedRunners
     this.#row = {
@@ -135,7 +152,7 @@ export class Membership {
 
   async leave(timeout: number): Promise<void> {
     this.#hasLeft = true
-    await this.#ports.db.batch(removal(this.name), { codec: 'msgpack', timeout })
+    await this.#ports.db.batch(removal(this.#ownIds), { codec: 'msgpack', timeout })
   }
 
   async #timeAnswer(request: () => Promise<void>): Promise<void> {
@@ -151,19 +168,23 @@ export class Membership {
 
   async #refresh(): Promise<void> {
     const { db } = this.#ports
-    while (!this.#hasLeft && !(await this.#maybeWriteHeartbeat())) {
+    for (let conflicts = 0; !this.#hasLeft; conflicts++) {
+      const isWritten = await this.#maybeWriteHeartbeat({ checksMarker: conflicts < MARKER_CONFLICTS_MAX })
+      if (isWritten) break
       const marker = await db.getEntry(deployKeys.runnersChanged())
-      this.#members = await readRunnerRows(db)
+      this.#members = await readRegistrations(db, this.#row.apps)
       this.#markerVersion = marker?.version ?? 0
     }
-    const others = [...this.#members].filter(([name]) => name !== this.name && !this.#hasLeft)
-    const skipped = this.#peersToSkip()
-    const checks = others.map(([name, row]) => {
-      const known = skipped.get(name)
-      return known === undefined ? this.#checkPeer(name, row) : Promise.resolve([known])
+    const others = this.#members.filter(({ name }) => name !== this.name && !this.#hasLeft)
+    const skipped = new Map(
+      this.#ownIds.flatMap(({ app }) => this.#peersToSkip(app)).map((peer) => [labelOf(peer), peer]),
+    )
+    const checks = others.map((member) => {
+      const known = skipped.get(labelOf(member))
+      return known === undefined ? this.#checkPeer(member) : Promise.resolve([known])
     })
     const peers = (await Promise.all(checks)).flat()
-    if (`${peers.map(({ name }) => name)}` !== `${this.#peers.map(({ name }) => name)}`) this.epoch++
+    if (`${peers.map(labelOf)}` !== `${this.#peers.map(labelOf)}`) this.epoch++
     this.#peers = peers
     this.#peersVersion = this.#markerVersion
   }
@@ -172,29 +193,32 @@ export class Membership {
    * Returns the peers whose heartbeats need not be read again. That of a runner without hosts only shows that it is
    * alive, which its predecessors in a ring by name check for everyone (decision 0166).
    */
-  #peersToSkip(): Map<string, Peer> {
-    const peers = this.#peers
+  #peersToSkip(app: string | null): Peer[] {
+    const peers = this.#peers.filter((peer) => peer.app === app)
     const haveChanged = this.#peersVersion !== this.#markerVersion
-    if (peers.length <= FULL_MESH_PEERS_MAX || haveChanged || this.#report().isDraining) return new Map()
+    if (peers.length <= FULL_MESH_PEERS_MAX || haveChanged || this.#report().isDraining) return []
     const ring = [...peers.filter(({ name }) => name > this.name), ...peers.filter(({ name }) => name < this.name)]
     // A late runner has not monitored its own successors either.
     const isLate = ({ version }: Peer) => this.#heartbeatMs - versionMs(version) > GAP_MS
-    if (ring.slice(0, MONITORED_PEERS).some(isLate)) return new Map()
+    if (ring.slice(0, MONITORED_PEERS).some(isLate)) return []
     const planned = this.#plannedRunners()
     const isVacant = ({ name, processes, isDraining, version }: Peer) =>
       processes.length === 0 && !planned.has(name) && !isDraining && versionMs(version) >= this.#joinedMs
-    const vacant = ring.slice(MONITORED_PEERS).filter(isVacant)
-    return new Map(vacant.map((peer) => [peer.name, peer]))
+    return ring.slice(MONITORED_PEERS).filter(isVacant)
   }
 
   /** Also registers this runner if it is new or has been removed. Returns false if the members have changed. */
-  async #maybeWriteHeartbeat(): Promise<boolean> {
+  async #maybeWriteHeartbeat({ checksMarker }: { checksMarker: boolean }): Promise<boolean> {
     const { db, clock } = this.#ports
-    const isMember = this.#members.has(this.name)
+    const isMember = this.#ownIds.every((id) =>
+      this.#members.some(({ app, name }) => app === id.app && name === id.name),
+    )
+    const report = this.#report()
+    const register = (id: RegistrationId) => ({ put: keysOfRegistration(id).member, value: this.#row })
     const version = await tryBatch(db, [
-      { check: deployKeys.runnersChanged(), ifVersion: this.#markerVersion },
-      { put: deployKeys.runnerHeartbeat(this.name), value: this.#report() },
-      ...(isMember ? [] : [{ put: deployKeys.runner(this.name), value: this.#row }, MEMBERS_CHANGED]),
+      ...(checksMarker ? [{ check: deployKeys.runnersChanged(), ifVersion: this.#markerVersion }] : []),
+      ...this.#ownIds.map((id) => ({ put: keysOfRegistration(id).heartbeat, value: heartbeatFor(id, report) })),
+      ...(isMember ? [] : [...this.#ownIds.map(register), MEMBERS_CHANGED]),
     ])
     if (version === null) return false
     const ms = versionMs(version as Version)
@@ -207,21 +231,32 @@ export class Membership {
   }
 
   /** Returns the peer if it is alive, and removes it otherwise. */
-  async #checkPeer(name: string, row: RunnerRow): Promise<Peer[]> {
+  async #checkPeer(member: Registration): Promise<Peer[]> {
     const { db, logger } = this.#ports
-    const key = deployKeys.runnerHeartbeat(name)
-    const heartbeat = await db.getEntry<RunnerHeartbeat>(key)
-    if (heartbeat === undefined) return []
-    const peer = { name, ...row, ...heartbeat.value, version: heartbeat.version as Version }
+    const peer = await withHeartbeat(db, member)
+    if (peer === null) return []
     // Removing a runner without processes by mistake costs nothing, so it gets no allowance for an outage.
-    const silentSinceMs = Math.max(versionMs(peer.version), peer.processes.length > 0 ? this.#steadySinceMs : 0)
+    // Nor does one that has expired before, and that we could not remove.
+    const hasAllowance = peer.processes.length > 0 && this.#expired.get(peer.name) !== peer.version
+    const silentSinceMs = Math.max(versionMs(peer.version), hasAllowance ? this.#steadySinceMs : 0)
     if (this.#heartbeatMs - silentSinceMs < EXPIRY_MS) return [peer]
-    if ((await tryBatch(db, [{ check: key, ifVersion: peer.version }, ...removal(name)])) === null) return [peer]
-    logger.log('warn', `the runner ${name} sends no heartbeats, so other runners take over its apps`)
+    // A runner with `--apps` has no permission to remove one of all apps.
+    if (peer.app === null && this.#row.apps !== null) {
+      this.#expired.set(peer.name, peer.version)
+      return []
+    }
+    const isSilent = { check: keysOfRegistration(peer).heartbeat, ifVersion: peer.version }
+    if ((await tryBatch(db, [isSilent, ...removal([peer])])) === null) return [peer]
+    logger.log('warn', `the runner ${peer.name} sends no heartbeats, so other runners take over its apps`)
     return []
   }
 }
 
-function removal(name: string): BatchOperation[] {
-  return [{ delete: deployKeys.runner(name) }, { delete: deployKeys.runnerHeartbeat(name) }, MEMBERS_CHANGED]
+function labelOf({ app, name }: RegistrationId): string {
+  return `${app ?? '*'}/${name}`
+}
+
+function removal(ids: readonly RegistrationId[]): BatchOperation[] {
+  const keys = ids.flatMap((id) => Object.values(keysOfRegistration(id)))
+  return [...keys.map((key) => ({ delete: key })), MEMBERS_CHANGED]
 }

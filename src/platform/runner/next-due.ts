@@ -71,7 +71,7 @@ export class DueReader {
       const replaying = { atMs: 0, reason: `replaying the open runs of ${type.type}` }
       const keptMs = lifetimeMs(type, manifest, entityTypes)
       const reason = `deleting expired data of ${type.type}`
-      const shards = shardsOf({ app: this.#app, ...type })
+      const shards = shardsOf({ ...type, app: this.#app })
       while (shards.length > 0 && due.atMs > 0) {
         const works = await Promise.all(
           shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(type, shard)),
@@ -87,13 +87,13 @@ export class DueReader {
 
   /** A blocked build is not due. Only a call or a deploy can end it, and either starts a host. */
   async #readIndexes(type: ManifestType, catalog: IndexCatalog): Promise<Due> {
-    const records = await readShardRecords(this.#db, { app: this.#app, ...type })
+    const records = await readShardRecords(this.#db, { ...type, app: this.#app })
     const isDue = catalog.dropped.length > 0 || records.some((record) => hasIndexWork(record?.indexes, catalog))
     return isDue ? { atMs: 0, reason: `updating the indexes of ${type.type}` } : NOTHING_DUE
   }
 
   async #readConsumer(consumer: ManifestType): Promise<Due> {
-    const { lag, missed, deadLetters } = await readConsumer(this.#db, { app: this.#app, ...consumer })
+    const { lag, missed, deadLetters } = await readConsumer(this.#db, { ...consumer, app: this.#app })
     if (deadLetters.length > 0) return { atMs: 0, reason: `retrying the dead letters of the consumer ${consumer.type}` }
     // Missed commits count as lag until an operator acknowledges them, but no host can consume them.
     return lag > missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE

@@ -1,4 +1,4 @@
-import { expectName } from '../../app/model/entity/definition.js'
+import { expectName, isName } from '../../app/model/entity/definition.js'
 import { messageOf } from '../../app/model/entity/outcome.js'
 import type { RowKey } from '../../app/model/entity/rows.js'
 import { coalesced, every } from '../../app/runtime/base/timing.js'
@@ -172,7 +172,10 @@ class RunnerImpl implements Runner, ScalerServices {
     while (!signal.aborted) {
       try {
         for await (const { changes } of this.ports.db.watch({ ...range, from: { snapshot: true }, signal }))
-          for (const change of changes) if (!change.deleted) this.#stateOf(parseStateKey(change.key).app).apply(change)
+          for (const change of changes) {
+            const app = Array.isArray(change.key) ? parseStateKey(change.key).app : null
+            if (!change.deleted && isName(app)) this.#stateOf(app).apply(change)
+          }
       } catch (error) {
         this.onError(error)
         await this.#waitUntil(() => signal.aborted, TICK_MS)

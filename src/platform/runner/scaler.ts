@@ -115,7 +115,8 @@ export class Scaler {
       const decided = await planRollback(this.#state, { spec, plan: next, failure, manifests })
       if (await this.#write(decided, versions))
         this.#services.ports.logger.log('warn', describeFailure(app, decided.failure!))
-    } else if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
+    } else if (!this.#state.isPlanIntact || JSON.stringify(next) !== JSON.stringify(plan))
+      await this.#write(next, versions)
     else if (plan.hosts.length === 0 && !this.#inspector.isBusy) this.#quietUntilMs = quietUntilMs
   }
 

@@ -14,7 +14,7 @@ const ROWS = {
   release: deployKeys.release('shop', 1),
   manifest: deployKeys.manifest('shop', 1),
   logs: [...deployKeys.logs('shop'), 'bytes'],
-  runners: deployKeys.runner('a'),
+  runners: deployKeys.appRunner('shop', 'a'),
   hosts: keys.hosts('shop', 'h'),
   code: deployKeys.code('shop', 1, 0),
 }
@@ -29,8 +29,8 @@ it.each([
   ['runner:shop', `${STATUS} code`, 'wake plan manifest logs runners'],
   ['deploy:*', `${STATUS} code`, 'wake home deployed spec release manifest code'],
   ['runner:*', `${STATUS} code`, 'wake plan manifest logs runners'],
-  ['deploy:sho', 'runners', ''],
-  ['runner:sho', 'runners', 'runners'],
+  ['deploy:sho', '', ''],
+  ['runner:sho', '', ''],
 ])('%s reads "%s" and writes "%s" of the app shop', (text, reads, writes) => {
   const allowed = (verb: 'read' | 'write') =>
     Object.entries(ROWS)

@@ -120,7 +120,7 @@ describe('with TLS and only their own permissions', () => {
 
   it('a runner cannot serve all apps', async () => {
     const { db, options } = started
-    await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('lacks the permission "runner:*"')
+    await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('pass --apps')
   })
 
   it('a runner needs certificates for its apps', async () => {

@@ -36,6 +36,8 @@ export class Platform implements MachineWorld {
   readonly clock: Clock
   readonly counts: Record<string, number> = {}
   readonly plans = new Map<string, Plan>()
+  /** The default of `--apps` for new machines. */
+  runnerApps: readonly string[] | null = null
   readonly #machines: Machine[] = []
   readonly #programs = new Map<string, Program>()
 
@@ -66,7 +68,7 @@ export class Platform implements MachineWorld {
     const name = `runner ${this.#machines.length + 1}-${this.random.below(1_000)}`
     const machine = new Machine(this, {
       name,
-      apps: null,
+      apps: this.runnerApps,
       memoryMb: 1_000,
       publicKey: null,
       httpApps: [APP],

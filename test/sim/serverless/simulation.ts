@@ -3,7 +3,7 @@ import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { deployUnderLoad, killedDeploys, racingDeploys } from './deploying.js'
 import { badRelease, unreachableRunner } from './failing.js'
 import { Model } from './model.js'
-import { Platform } from './platform.js'
+import { APP, Platform } from './platform.js'
 import { scheduledRuns } from './scheduling.js'
 import { networkFault } from './serving.js'
 import { callDuringShutdown, lateCommit, pendingWork } from './waking.js'
@@ -27,6 +27,8 @@ export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): P
   const nodes = scenario === networkFault ? 3 : new SeededRandom(seed).fork('nodes').pick([1, 1, 3])
   const platform = new Platform({ seed, keepEvents, nodes })
   const { cluster, random, counts } = platform
+  // Runners with `--apps` use other rows of the registry.
+  platform.runnerApps = new SeededRandom(seed).fork('apps').pick([null, [APP, 'other']])
   const run = async () => {
     platform.count(scenario.name)
     await Promise.all(Array.from({ length: 1 + random.below(3) }, () => platform.addMachine()))

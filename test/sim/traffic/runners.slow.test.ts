@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { fn } from '../../../src/app/index.js'
-import { readRunnerRows } from '../../../src/platform/deploy/status.js'
+import { readRegistrations } from '../../../src/platform/deploy/runner-registry.js'
 import { SETTINGS } from '../serverless/model.js'
 import { idleTraffic, startRunners } from './fleets.js'
 
@@ -13,7 +13,7 @@ it.each([11, 1])('%i of 12 runners are removed within seven seconds of a crash',
   const { cluster, machines, db } = await startRunners(12)
   for (const machine of machines.slice(0, failed)) machine.crash()
   await cluster.runFor(7_000)
-  expect((await cluster.run(() => readRunnerRows(db))).size).toBe(12 - failed)
+  expect((await cluster.run(() => readRegistrations(db, null))).length).toBe(12 - failed)
 })
 
 it.each(['crash', 'close'] as const)('an app moves on after each %s of its runner, among 14', async (fault) => {

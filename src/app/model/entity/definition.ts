@@ -125,7 +125,7 @@ export const SCHEDULE_BRAND = Symbol.for('holdfast.schedule')
 export const LIMIT_BRAND = Symbol.for('holdfast.limit')
 const BRAND = Symbol.for('holdfast.entity')
 const SHARDS_DEFAULT = 64
-const SHARDS_MAX = 65_536
+export const SHARDS_MAX = 65_536
 const ID_LENGTH_MAX = 256
 
 /**
@@ -433,8 +433,12 @@ export function timerHandlerOf(definition: EntityDefinition, name: string): { ha
  * Validates the name of an app or a type. The alphabet is restricted because names appear in URLs and shell commands.
  */
 export function expectName(what: string, name: unknown): void {
-  if (typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)) return
+  if (isName(name)) return
   throw invalidArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
+}
+
+export function isName(name: unknown): name is string {
+  return typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)
 }
 
 export function isId(id: unknown): boolean {

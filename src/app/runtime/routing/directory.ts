@@ -5,6 +5,7 @@ import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
+import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
 import type { Incarnation } from './incarnation.js'
@@ -22,9 +23,14 @@ export async function readAppRegistry(db: Holdfast, app: string) {
   const { hosts, entityTypes, indexes } = await readRegistry(db, app)
   const withHeartbeats = hostsOfCluster(hosts, await clusterIdOf(db)).map(
     async ([name, { version: _, taskIds: __, ...row }]) => {
-      const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
+      const heartbeat = await readChecked<HeartbeatRow>(db, keys.heartbeat(app, name), isHeartbeatRow)
       if (heartbeat === undefined) return []
-      return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
+      // Neither row may replace a checked field of the other.
+      const { shards, activations, tasks, queued } = heartbeat.value
+      const load = { shards, activations, tasks, queued }
+      return [
+        [name, { ...heartbeat.value, ...row, ...load, writtenMs: versionMs(heartbeat.version as Version) }] as const,
+      ]
     },
   )
   return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes, indexes }

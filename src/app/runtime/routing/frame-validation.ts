@@ -6,7 +6,17 @@
  * optional field.
  */
 
-import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } from '../../../common/base/checks.js'
+import {
+  anyOf,
+  exactly,
+  isBoolean,
+  isCount,
+  listOf,
+  objectOf,
+  orNull,
+  tupleOf,
+  type Validator,
+} from '../../../common/base/checks.js'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../model/entity/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
@@ -28,8 +38,6 @@ export const TEXT_LENGTH_MAX = 1_024
  */
 const REQUEST_BYTES_MAX = appLimits.messageBytesTarget + appLimits.rowBytesMax + 16 * TEXT_LENGTH_MAX
 
-const orNull = (check: Validator) => anyOf(exactly(null), check)
-const isFlag: Validator = (value) => typeof value === 'boolean'
 const isText: Validator = (value) =>
   typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
 /** A W3C `traceparent` has 55 characters, all hexadecimal digits or dashes. */
@@ -94,7 +102,7 @@ const hasFieldsOfRequest = byOp(
       view: isText,
       caller: orNull(isCallerName),
       args: isArguments,
-      isStale: isFlag,
+      isStale: isBoolean,
       visitor: isOptionalVisitor,
     },
     index: {
@@ -103,11 +111,11 @@ const hasFieldsOfRequest = byOp(
       signature: orNull(isText),
       args: isArguments,
     },
-    events: { after: orNull(isCount), isFirst: isFlag },
+    events: { after: orNull(isCount), isFirst: isBoolean },
     watch: {
       view: isText,
       args: isArguments,
-      isLive: isFlag,
+      isLive: isBoolean,
       isList: anyOf(exactly(undefined), exactly(true)),
       through: (value: unknown) =>
         value === undefined || (typeof value === 'string' && value.length <= LIST_CURSOR_LENGTH_MAX),
@@ -134,20 +142,20 @@ const hasFieldsOfRequest = byOp(
     output: {
       startedAt: orNull(isCount),
       after: tupleOf(isCount, isCount),
-      isFirst: isFlag,
+      isFirst: isBoolean,
       expectedRun: isExpectedRun,
     },
     eraseHistory: { revision: isCount },
     deleteRun: { revision: isCount, timeMs: isCount },
     resume: {},
     delete: { revision: isCount },
-    rebuild: { from: orNull(isCount), dryRun: isFlag },
+    rebuild: { from: orNull(isCount), dryRun: isBoolean },
     restore: {
       image: isValue,
-      overwrite: isFlag,
-      includeErased: isFlag,
+      overwrite: isBoolean,
+      includeErased: isBoolean,
       dueTimers: anyOf(exactly('refuse'), exactly('fire'), exactly('drop')),
-      dryRun: isFlag,
+      dryRun: isBoolean,
     },
     resend: { revision: isCount, position: isCount },
     discardMessages: { receiverType: isId, receiverId: orNull(isId), revision: isCount },
@@ -161,7 +169,7 @@ const isRequest: Validator = (value) =>
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   deferrals: anyOf(exactly(undefined), isCount),
-  isSuspect: isFlag,
+  isSuspect: isBoolean,
   reportsStart: anyOf(exactly(undefined), exactly(true)),
   mayJoinSuspects: anyOf(exactly(undefined), exactly(true)),
   parentScope: anyOf(exactly(undefined), listOf(anyOf(isText, isCount))),

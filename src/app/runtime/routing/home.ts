@@ -10,6 +10,7 @@ import type { Holdfast } from '../../../client/types.js'
 import { deployKeys, type HomeRow } from '../../../common/base/app-keys.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import { keys } from '../../model/entity/rows.js'
+import { isHomeRow, readChecked } from '../base/row-shapes.js'
 import { readRegistry } from './registry.js'
 
 /** Why an app is paused. One whose home row was not copied is `unrecorded`. */
@@ -33,11 +34,11 @@ interface HomeState {
 
 /** Reads the home of an app, and why it is paused. An app that does not exist yet is not paused. */
 export async function readHome(db: Holdfast, app: string): Promise<HomeState> {
-  let entry = await db.getEntry<HomeRow>(deployKeys.home(app))
+  let entry = await readChecked<HomeRow>(db, deployKeys.home(app), isHomeRow)
   if (entry === undefined) {
     if (!(await appExists(db, app))) return { home: undefined, version: 0, pause: null }
     // The app may have been created since the first read. Its home is the first row that it gets.
-    entry = await db.getEntry<HomeRow>(deployKeys.home(app))
+    entry = await readChecked<HomeRow>(db, deployKeys.home(app), isHomeRow)
   }
   const home = entry?.value
   return { home, version: entry?.version ?? 0, pause: pauseOf(home, await clusterIdOf(db)) }

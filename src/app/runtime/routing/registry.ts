@@ -6,6 +6,7 @@ import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
 import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { type EntityTypeRow, type HostRow, keys, parseRegistryKey } from '../../model/entity/rows.js'
+import { checkedValue, isEntityTypeRow, isHostRow, isIndexCatalog } from '../base/row-shapes.js'
 
 /** A host's row with its store version. */
 export type RegisteredHost = HostRow & { readonly version: number }
@@ -32,14 +33,23 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   // The three tables and the marker are adjacent, with the marker last. Appending 0 makes the span include it.
   const span = { start: indexKeys.catalog(app), end: [...keys.registryChanged(app), 0] }
   let markerVersion = 0
-  for await (const { key, value, version } of db.scan(span)) {
+  for await (const entry of db.scan(span)) {
+    const { key, version } = entry
+    if (!isRegistryKey(key)) continue
     const { table, name } = parseRegistryKey(key)
-    if (table === 'hostedIndexes') indexes.set(name, value as IndexCatalog)
-    if (table === 'hostedTypes') entityTypes.set(name, value as EntityTypeRow)
-    if (table === 'hosts') hosts.set(name, { ...(value as HostRow), version })
+    if (table === 'hostedIndexes') indexes.set(name, checkedValue(entry, isIndexCatalog))
+    if (table === 'hostedTypes') entityTypes.set(name, checkedValue(entry, isEntityTypeRow))
+    if (table === 'hosts') hosts.set(name, { ...checkedValue<HostRow>(entry, isHostRow), version })
     if (table === 'hostsChanged') markerVersion = version
   }
   return { hosts, entityTypes, indexes, version: markerVersion }
+}
+
+/** A host can store any key in the span of the registry, even one that is no tuple. */
+function isRegistryKey(key: unknown): boolean {
+  if (!Array.isArray(key)) return false
+  const { table, name } = parseRegistryKey(key)
+  return table === 'hostsChanged' || (key.length === 3 && typeof name === 'string')
 }
 
 /**

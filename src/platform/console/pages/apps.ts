@@ -9,7 +9,7 @@ import { type LogLine, readLogs } from '../../deploy/logs.js'
 import { listReleases } from '../../deploy/releases.js'
 import { isRunning, reservedMb } from '../../deploy/rows.js'
 import { hasDeployment } from '../../deploy/spec.js'
-import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
+import { type RunnerInfo, readAppStatus, readLiveRegistrations } from '../../deploy/status.js'
 import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
 import { field, search } from '../form-controls.js'
 import { type Content, type Html, html } from '../html.js'
@@ -41,9 +41,10 @@ const HEALTHY_STATES: readonly AppStatus['state'][] = ['awake', 'starting', 'asl
 /** Lists all apps with their states and problems, and the runners. */
 export async function appsPage(request: ConsoleRequest): Promise<Page> {
   const apps = await request.readableApps(deployKeys.spec)
+  const mayReadAll = await request.mayRead(deployKeys.appRunner())
   const [healths, runners] = await Promise.all([
     Promise.all(apps.map((app) => request.health(app))),
-    readRunners(request.db, Date.now()),
+    readLiveRegistrations(request.db, mayReadAll ? null : apps, Date.now()),
   ])
   const rows = healths.map((health) => [
     link(PATHS.app, { app: health.app }, health.app),
@@ -183,12 +184,14 @@ function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['fail
   return table(['Release', 'Status', 'Deployed', 'By', 'Size', 'SHA-256'], rows)
 }
 
-function runnersTable(runners: readonly RunnerInfo[]): Html {
-  const rows = runners.map(({ name, isDraining, apps, processes, memoryMb }) => {
+function runnersTable(registrations: readonly RunnerInfo[]): Html {
+  const runners = new Map(registrations.map((each) => [each.name, each]))
+  const rows = [...runners.values()].map(({ name, isDraining, processes, memoryMb }) => {
+    const apps = registrations.filter((each) => each.name === name).flatMap((each) => each.apps ?? 'all')
     const hosts = processes.filter(isRunning)
     const usedMb = reservedMb(hosts)
     const memory = html`<progress max="${memoryMb}" value="${usedMb}"></progress> ${count(usedMb)} of ${count(memoryMb)} MiB`
-    return [name, badge(isDraining ? 'draining' : 'up'), apps?.join(', ') ?? 'all', hosts.length, memory]
+    return [name, badge(isDraining ? 'draining' : 'up'), apps.join(', '), hosts.length, memory]
   })
   return table(
     ['Runner', 'State', 'Apps', 'Hosts', 'Reserved memory'],

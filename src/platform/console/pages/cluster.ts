@@ -1,5 +1,6 @@
 import { RejectedError } from '../../../app/model/entity/outcome.js'
 import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
+import { listOfIntactApps } from '../../../app/runtime/base/row-shapes.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import type { NodeReport, RangeReport } from '../../../client/status.js'
 import { charts, nodeCharts } from '../charts.js'
@@ -126,7 +127,7 @@ export async function hostsPage(request: ConsoleRequest): Promise<Page> {
 }
 
 export async function hostsTable({ db }: ConsoleRequest, apps: readonly string[]): Promise<Html> {
-  const hosts = await readHosts(db, apps, Date.now())
+  const hosts = await listOfIntactApps(apps, (app) => readHosts(db, [app], Date.now()))
   const rows = hosts
     .sort((a, b) => Number(b.up) - Number(a.up))
     .map((host) =>

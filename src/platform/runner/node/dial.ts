@@ -1,6 +1,6 @@
 /** Opens a runner's TCP connections to the HTTP gateways of hosts, and to other runners. */
 import type { LookupAddress } from 'node:dns'
-import { connect, createServer, type LookupFunction, type Server, type Socket } from 'node:net'
+import { connect, createServer, type LookupFunction, type Server, Socket } from 'node:net'
 import { listenOn } from '../../../app/http/server.js'
 import { BoundedMap } from '../../../common/base/bounded.js'
 import { lookUp } from '../../../common/grpc/name-resolver.js'
@@ -16,7 +16,12 @@ const lastResults = new BoundedMap<string, LookupAddress[]>(KNOWN_NAMES_MAX)
 /** Starts to connect to `host:port`. Errors only close the socket, and destroying it ends the attempt. */
 export function dial(address: string): Socket {
   const options = { lookup, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_DELAY_MS }
-  return connect({ ...parseAddress('the address of a host', address), ...options }).on('error', () => {})
+  try {
+    return connect({ ...parseAddress('the address of a host', address), ...options }).on('error', () => {})
+  } catch {
+    // The address comes from a row that another runner has written.
+    return new Socket().on('error', () => {}).destroy()
+  }
 }
 
 export const probe: Probe = (address, onAccepted) => {

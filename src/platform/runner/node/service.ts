@@ -9,6 +9,7 @@ import { every } from '../../../app/runtime/base/timing.js'
 import { connectionOf } from '../../../client/connections.js'
 import { realClock as clock } from '../../../client/real-ports.js'
 import type { Holdfast } from '../../../client/types.js'
+import { Permissions } from '../../../common/access/permissions.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
@@ -68,7 +69,7 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
   const hostPorts = options.hostPorts ?? (isLoopback(listen) ? undefined : DEFAULT_HOST_PORTS)
   const hasTls = connectionOf(db).credentials.certs !== undefined
   checkOptions(options, hasTls)
-  for (const app of apps ?? ['*']) await requirePermission(db, 'runner', app)
+  if (hasTls) await checkPermissions(db, options)
 
   const name = `${hostname()}-${randomBytes(4).toString('hex')}`
   const publicKey = options.secretsKey?.publicKey ?? null
@@ -124,6 +125,20 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
     await close(0)
     throw error
   }
+}
+
+/** The apps can read the runner's certificate, and so have all of its permissions. */
+async function checkPermissions(db: Holdfast, { apps, logger }: RunnerServiceOptions): Promise<void> {
+  const { user, permissions } = await db.auth.whoAmI()
+  if (apps === null && !new Permissions(permissions).allowsApp('runner', '*', '*')) {
+    const problem = `the user ${user} may not run all apps`
+    throw new HoldfastError('PERMISSION_DENIED', `${problem}; pass --apps with those for which it has runner:APP`)
+  }
+  for (const app of apps ?? []) await requirePermission(db, 'runner', app)
+  const surplus = permissions.filter((permission) => !apps?.some((app) => permission === `runner:${app}`))
+  if (surplus.length === 0) return
+  const advice = 'pass --apps, and give the runner a user that has only runner:APP for each of them'
+  logger.log('warn', `every app on this runner can act as the user ${user}, who has ${surplus.join(', ')}; ${advice}`)
 }
 
 async function drainProxies(

@@ -4,6 +4,8 @@
  * part of a text. So a small change gives a small delta. This file is part of the stored format.
  */
 import { allocateLike } from '../../../../client/data/buffers.js'
+import { isBytes } from '../../../../common/base/bytes.js'
+import { countUpTo, isCount } from '../../../../common/base/checks.js'
 
 /** The tags of the deltas that are arrays. Any other delta is simply the new value. */
 export const DeltaTag = { array: 0, edit: 1, rearrange: 2, splice: 3 } as const
@@ -35,6 +37,9 @@ const COPIED_PER_OPERATION = 256
 /** The same for moving the items of an array. */
 const MOVED_PER_OPERATION = 16
 
+/** Far more than the items of any array that fits into a snapshot. */
+const ITEMS_MAX = 2 ** 22
+
 /** Counts the work of applying deltas. A delta of a few bytes can move a whole array, or copy a whole text. */
 export interface DeltaCost {
   operations: number
@@ -59,6 +64,8 @@ export function replacementBy(value: unknown): unknown {
 /**
  * Applies a delta, and returns the new value. Containers and bytes are changed in place. Objects in the delta become a
  * part of the value without being copied, so the same decoded delta must not be applied twice.
+ *
+ * The console and the CLI apply the deltas of every app, so a delta must not reach anything but the value.
  */
 export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unknown {
   if (!Array.isArray(delta)) return delta
@@ -71,7 +78,8 @@ export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unk
       return value
     case DeltaTag.rearrange: {
       const [, start, length, pieces, ...edits] = tagged
-      const array = value as unknown[]
+      const array = value
+      if (!Array.isArray(array) || !isPosition(start) || !isPosition(length)) throw malformed()
       applyEdits(array, edits, cost)
       const items = itemsOf(pieces, array)
       for (let at = 0; at < items.length; at++) array[start + at] = items[at]
@@ -82,6 +90,8 @@ export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unk
     case DeltaTag.splice: {
       const [, start, end, inserted] = tagged
       const old = value as string | Uint8Array
+      if (!isSequence(old) || !isSequence(inserted) || !isCount(start) || !isCount(end) || start > end)
+        throw malformed()
       cost.operations += spliceCost(old, old.length - (end - start) + inserted.length)
       if (typeof old === 'string') return old.slice(0, start) + inserted + old.slice(end)
       return spliceBytes(old, { start, end }, inserted as Uint8Array)
@@ -103,11 +113,25 @@ function applyEdits(container: object, edits: Edits, cost: DeltaCost): void {
       if (isRemoval) container.delete(key)
       else container.set(key, applyDelta(container.get(key), delta, cost))
     } else {
+      if ((typeof key !== 'string' && typeof key !== 'number') || key === '__proto__') throw malformed()
       const properties = container as Record<string, unknown>
-      if (isRemoval) delete properties[key as string]
-      else properties[key as string] = applyDelta(properties[key as string], delta, cost)
+      // An inherited property, such as `constructor`, leads to objects that the whole process shares.
+      const old = Object.hasOwn(properties, key) ? properties[key] : undefined
+      if (isRemoval) delete properties[key]
+      else properties[key] = applyDelta(old, delta, cost)
     }
   }
+  if (Array.isArray(container) && container.length > ITEMS_MAX) throw malformed()
+}
+
+const isPosition = countUpTo(ITEMS_MAX)
+
+function isSequence(value: unknown): boolean {
+  return typeof value === 'string' || isBytes(value)
+}
+
+function malformed(): Error {
+  return new Error('its log has a malformed delta')
 }
 
 function itemsOf(pieces: Pieces, old: readonly unknown[]): unknown[] {
@@ -117,6 +141,7 @@ function itemsOf(pieces: Pieces, old: readonly unknown[]): unknown[] {
     if (typeof piece === 'number') {
       at++
       const end = piece + (pieces[at] as number)
+      if (!isCount(piece) || !(end <= old.length) || items.length > ITEMS_MAX) throw malformed()
       for (let from = piece; from < end; from++) items.push(old[from])
     } else for (const item of piece) items.push(item)
   }

@@ -6,6 +6,7 @@
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { parseAppKey } from '../../../../common/base/app-keys.js'
+import { isName } from '../../../model/entity/definition.js'
 import { hostLabel } from '../../../model/entity/host-name.js'
 import {
   type EntityTypeRow,
@@ -40,7 +41,7 @@ export async function readEntityTypes(
   apps: readonly string[],
 ): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
-    [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
+    [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ ...row, app, type }))
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 
@@ -51,13 +52,13 @@ export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: nu
     return [...hosts].map(([host, { writtenMs, silentSinceMs, activations, ...row }]) => {
       const seenMs = Math.max(0, nowMs - writtenMs)
       return {
+        ...row,
         app,
         host: hostLabel(host),
         up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
         seenMs,
         entities: activations,
         serves: hostedTypeLabels(row, entityTypes),
-        ...row,
       }
     })
   }
@@ -111,7 +112,10 @@ export function typeLabel(type: string): string {
 /** Lists the names of all apps that have ever had a host. */
 export async function readApps(db: Holdfast): Promise<string[]> {
   const names: string[] = []
-  for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) names.push(parseAppKey(key).app)
+  for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) {
+    const app = Array.isArray(key) ? parseAppKey(key).app : null
+    if (isName(app)) names.push(app)
+  }
   return names
 }
 
