@@ -6,6 +6,7 @@ import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
+import { signToken } from '../../../src/common/security/tokens.js'
 import { startConsole } from '../../../src/platform/console/console.js'
 import { ProductionFixture } from '../../deploy/production.js'
 import { WAIT } from '../../support/wait.js'
@@ -15,7 +16,6 @@ const SECRET = 'the key of the payment provider'
 const CUSTOMER = 'zenobia@example.com'
 const SOURCE = `
 import { defineApp, entity, expose, fn } from 'holdfast/app'
-import { signToken } from '../../../src/common/security/tokens.js'
 export const Box = entity('box', { shards: 1, initialState: () => ({ n: 0 }), events: { added: (state) => void state.n++ } }, {
   createdBy: 'any',
   commands: { add: (ctx) => ctx.emit('added') },

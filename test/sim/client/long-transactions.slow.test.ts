@@ -225,7 +225,7 @@ describe.each(['get', 'scan'] as const)("a user's reservation by a %s", (read) =
   /** The simulator has no users, so this authorizes the reserving reads as a node's server would. */
   function actAsUser(granted: string[]): void {
     const identity = { user: 'ann', kind: 'user', permissions: () => new Permissions(granted) } as const
-    const guard = new StreamGuard(new Principal(identity, { from: '', wantsAudit: false }, {} as AuditLog))
+    const guard = new StreamGuard(new Principal(identity, { from: '' }, {} as AuditLog))
     const { maybeReserve } = LockWaits.prototype
     vi.spyOn(LockWaits.prototype, 'maybeReserve').mockImplementation(function (this: LockWaits, replica, each, resume) {
       const request = guard.admit(each.request) as typeof each.request

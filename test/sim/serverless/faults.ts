@@ -36,8 +36,10 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'runner partitioned': (_, machine) => machine.partition(),
   'reads of runners fail': ({ machines }) => {
     for (const machine of machines) {
-      machine.beforeCall = (method) =>
-        method === 'get' ? Promise.reject(new HoldfastError('UNAVAILABLE', 'on purpose')) : undefined
+      machine.beforeCall = (method, key) =>
+        method === 'get' || (method === 'getEntry' && `${key}`.includes('manifests'))
+          ? Promise.reject(new HoldfastError('UNAVAILABLE', 'on purpose'))
+          : undefined
     }
     return () => {
       for (const machine of machines) machine.beforeCall = () => {}

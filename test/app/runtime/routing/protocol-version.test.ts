@@ -78,13 +78,15 @@ describe('a connection to a host', () => {
   })
 })
 
+const HEARTBEAT = { shards: 0, activations: 0, tasks: {}, queued: {} }
+
 /** Replaces the fixture's host with the registration of one that speaks other versions. */
 async function registerOtherHost({ cluster: { db }, hosts: [host] }: Fixture, protocols: number[]) {
   const row = await db.get<HostRow>(keys.hosts('test', host!.host!))
   await host!.close()
   await db.batch([
     { put: keys.hosts('test', 'other'), value: { ...row, protocols } },
-    { put: keys.heartbeat('test', 'other'), value: {} },
+    { put: keys.heartbeat('test', 'other'), value: HEARTBEAT },
     registryChange('test'),
   ])
 }
@@ -106,7 +108,7 @@ describe.each([
       await registerOtherHost(fixture, protocols)
       const error = errorOf(cluster.host({ name: 'test', modules: [List] }))
       await cluster.clock.sleep('1s')
-      await cluster.db.put(keys.heartbeat('test', 'other'), {})
+      await cluster.db.put(keys.heartbeat('test', 'other'), HEARTBEAT)
       expect(await error).toMatch(new RegExp(`^FAILED_PRECONDITION: .*${advice}`))
     }))
 
