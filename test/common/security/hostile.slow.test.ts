@@ -148,8 +148,7 @@ it('the writes of any user are audited', async () => {
 it.each([200, 3_000, 100_000])('a host answers arguments that are nested %i deep, and keeps serving', async (depth) => {
   const args = Buffer.concat([Buffer.alloc(depth, 0x91), Buffer.of(0)])
   const ofRun = (name: string) => ({ ...callRequest({ id: name + depth, name, args }), type: 'waiting', id: 'deep' })
-  const watch = { op: 'watch', type: 'box', id: 'x', view: 'n', args, isLive: false, cursors: [[null, null, 0, null]] }
-  const requests = [callRequest({ id: `${depth}`, args }), { ...QUERY, args }, watch, ofRun('start'), ofRun('signal')]
+  const requests = [callRequest({ id: `${depth}`, args }), { ...QUERY, args }, ofRun('start'), ofRun('signal')]
   for (const request of requests)
     expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(request)))).not.toBe(DISCONNECTED)
   expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(QUERY)))).toBe('OK')

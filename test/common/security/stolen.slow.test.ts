@@ -29,6 +29,7 @@ export default defineApp({
 
 const fixture = new ProductionFixture()
 let url: string
+let splits = 0
 
 const boxOf = async (db: Holdfast) => (await fixture.open(db, { name: 'shop' })).entity(Box, 'ann')
 const shardOf = (app: string) => keys.shardRecord({ app, type: 'box', number: 0 })
@@ -64,7 +65,7 @@ const ATTACKS: Record<string, (db: Holdfast) => Promise<unknown>> = {
       ),
     ),
   status: (db) => db.cluster.status(),
-  split: (db) => db.cluster.split('m'),
+  split: (db) => db.cluster.split(`m${splits++}`),
   readHashes: (db) => db.auth.dump(),
   changeUsers: (db) => db.auth.deleteUser('nobody'),
 }
@@ -84,12 +85,13 @@ const ROLES = [
 ] as const
 const userWith = (permission: string) => permission.split(':')[0]!
 
-/** Any error but a denial is retried, and in the end fails the test. */
+/** Retries while the server cannot refresh its permissions in time. */
 async function successfulAttacks(certName: string): Promise<string> {
   const db = await fixture.as(certName)
   const judge = (error: unknown) => {
     const { code } = (error instanceof AggregateError ? error.errors[0] : error) as HoldfastError
-    if (code !== 'PERMISSION_DENIED' && code !== 'CONDITION_FAILED') throw error
+    if (code === 'UNAVAILABLE') throw error
+    expect.soft(code, String(error)).toBeOneOf(['PERMISSION_DENIED', 'CONDITION_FAILED'])
     return code === 'CONDITION_FAILED'
   }
   const results = await Promise.all(

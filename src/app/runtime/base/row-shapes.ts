@@ -74,7 +74,9 @@ export const isIndexCatalog = withFields({
 /** A row has a value that Holdfast would not have written. */
 export class MalformedRowError extends HoldfastError {
   constructor(key: Entry['key']) {
-    const command = `holdfast delete ${quoteForShell(JSON.stringify(keyToJson(key)))}`
+    // The writer has chosen the key. With a backtick, it could make the advice show a command of its own.
+    const json = JSON.stringify(keyToJson(key)).replaceAll('`', '\\u0060')
+    const command = `holdfast delete ${quoteForShell(json)}`
     const advice = 'Find out who has written it, and then restart the app or deploy it again'
     super('DATA_LOSS', `a row is malformed; delete it with \`${command}\`. ${advice}`)
   }
