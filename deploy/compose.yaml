@@ -47,19 +47,20 @@ x-backup: &backup
   logging:
     driver: local
   environment:
-    # A folder in the volume `backups`, or s3://… with the AWS variables. A restored cluster needs a new location.
+    # A folder in the volume `backups`, or s3://… with the AWS variables. A restored cluster or a new key needs a new location.
     BACKUP_LOCATION: /backups/first
+    HOLDFAST_BACKUP_KEY: &backup-key /etc/holdfast/saver/backup.key
     HOLDFAST_CERTS: /etc/holdfast/saver
     HOLDFAST_ENDPOINTS: *endpoints
   volumes: ["backups:/backups", "saver-certs:/etc/holdfast/saver:ro"]
 
 services:
-  # Creates the CA once, and renews the certificates on every run. The nodes get only their own certificate, not the CA's key.
+  # Creates the CA and the keys once, and renews the certificates on every run. The nodes get only their own certificate, not the CA's key.
   certs:
     <<: *container
     build: { context: .., dockerfile: deploy/Dockerfile }
     network_mode: none
-    environment: *apps
+    environment: { <<: *apps, HOLDFAST_BACKUP_KEY: *backup-key }
     entrypoint: [sh, -ec]
     command:
       - |
@@ -68,6 +69,7 @@ services:
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
         cp certs/host-saver/* /etc/holdfast/saver/
+        [ -e $$HOLDFAST_BACKUP_KEY ] || holdfast backup create-key $$HOLDFAST_BACKUP_KEY
         to=/etc/holdfast/runner
         cp certs/host-runner/* $$to/
         for app in $$APPS; do mkdir -p $$to/apps/$$app; cp certs/host-$$app/* $$to/apps/$$app/; done
@@ -101,10 +103,11 @@ services:
     # Do not wait for the nodes to be healthy: they become healthy only after init.
     depends_on: [holdfast-0, holdfast-1, holdfast-2]
     environment:
+      HOLDFAST_BACKUP_KEY: *backup-key
       HOLDFAST_CERTS: /var/lib/holdfast/certs/user-root
       HOLDFAST_ENDPOINTS: *endpoints
     # `backup restore-data` reads the backups, and unpacks them in /tmp.
-    volumes: ["authority:/var/lib/holdfast", "backups:/backups", /tmp]
+    volumes: ["authority:/var/lib/holdfast", "backups:/backups", "saver-certs:/etc/holdfast/saver:ro", /tmp]
 
   # Creates the users that have no role yet, so it undoes neither a grant nor a revocation. An app may at first use the keys that
   # begin with its name, and a deploy says if it needs more.

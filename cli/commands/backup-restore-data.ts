@@ -1,9 +1,9 @@
 import type { Command } from 'commander'
-import { withRepository } from '../../src/server/backup/stores/open.js'
+import { type BackupKeyOptions, withRepository } from '../../src/server/backup/stores/open.js'
 import { type AppCommandOptions, appOption } from '../admin/apps.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { atOption, locationArgument } from '../input/backups.js'
+import { atOption, backupKeyOption, locationArgument, warnIfUnencrypted } from '../input/backups.js'
 import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { printable } from '../output/printable.js'
 import { writeResult } from '../output/terminal.js'
@@ -12,7 +12,7 @@ import { restoreData } from '../restore/restore-data.js'
 import { parseSelectors, type SelectorFlags } from '../restore/selectors.js'
 import type { ItemOutcome, RestoreOptions } from '../restore/types.js'
 
-interface RestoreDataFlags extends AppCommandOptions, SelectorFlags, RestoreOptions {
+interface RestoreDataFlags extends AppCommandOptions, BackupKeyOptions, SelectorFlags, RestoreOptions {
   readonly at?: Date | number
   readonly exclude?: readonly string[]
 }
@@ -39,6 +39,7 @@ docs/guides/backup.md has a runbook.`,
     timeoutMs: 30_000,
   })
     .addArgument(locationArgument())
+    .addOption(backupKeyOption())
     .addOption(atOption())
     .option('--prefix <key>', 'select the keys with this prefix', repeated)
     .option('--table <name[/prefix]>', 'select the rows whose primary key begins with this tuple', repeated)
@@ -67,11 +68,12 @@ async function run(context: Context, location: string, flags: RestoreDataFlags):
   // These modules load the storage engine, which the other subcommands do not need.
   const { BackupExtract } = await import('../../src/server/backup/extract.js')
   const { planRestore } = await import('../../src/server/backup/restore.js')
-  await withRepository(location, async (repository) => {
+  await withRepository(location, flags, async (repository) => {
     const { version, timeMs, steps } = await planRestore(repository, restorePointOf(flags))
     terminal.note(
       `reading cluster ${steps[0]!.backup.cluster} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`,
     )
+    warnIfUnencrypted(terminal, flags)
     await BackupExtract.with(repository, steps, (extract) =>
       withCluster(context, flags, (db) =>
         restoreData({ db, terminal, extract, selectors, excluded, options: flags, report }),

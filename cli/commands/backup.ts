@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises'
 import { type Command, Option } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -9,11 +10,12 @@ import { type HostPort, parseAddress } from '../../src/common/process/addresses.
 import { BackupJob, type BackupResult } from '../../src/server/backup/backup-job.js'
 import { addToSummary, emptySummary } from '../../src/server/backup/chunks.js'
 import type { BackupSource } from '../../src/server/backup/source.js'
-import { withRepository } from '../../src/server/backup/stores/open.js'
+import { BackupKey, generateBackupKey } from '../../src/server/backup/stores/key.js'
+import { type BackupKeyOptions, withRepository } from '../../src/server/backup/stores/open.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { addressList, type ClusterOptions, duration, integer } from '../input/arguments.js'
-import { atOption, locationArgument } from '../input/backups.js'
+import { atOption, backupKeyOption, locationArgument, warnIfUnencrypted } from '../input/backups.js'
 import { formatSize } from '../input/size.js'
 import { interruptible } from '../interrupt.js'
 import { table } from '../output/tables.js'
@@ -25,6 +27,8 @@ const DEFAULT_INTERVAL_MS = 10_000
 const INTERVAL_MS_MAX = limits.historyRetentionMs / 2
 const DEFAULT_PEER = '127.0.0.1:7500'
 
+type LocationFlags = OutputOptions & BackupKeyOptions
+
 export function backupCommand(context: Context): Command {
   const spec = {
     details: `
@@ -33,6 +37,7 @@ AWS_SECRET_ACCESS_KEY and AWS_REGION, plus AWS_ENDPOINT_URL for S3-compatible st
 See docs/guides/backup.md.`,
   }
   return commandGroup('backup', spec, [
+    createKeyCommand(context),
     createCommand(context),
     listCommand(context),
     verifyCommand(context),
@@ -42,7 +47,28 @@ See docs/guides/backup.md.`,
   ])
 }
 
-interface CreateFlags extends ClusterOptions {
+function createKeyCommand({ terminal }: Context): Command {
+  return localCommand('create-key', {
+    summary: 'create the key that encrypts and authenticates backups',
+    details: `
+Nothing can be restored without the key, so keep a copy away from the cluster and from its backups.
+A location has one key: to replace it, back up to a new location. A file is never overwritten.`,
+    examples: ['holdfast backup create-key backup.key'],
+    json: false,
+  })
+    .argument('<file>', 'the file to create')
+    .action(async (file: string) => {
+      await writeFile(file, generateBackupKey(), { flag: 'wx', mode: 0o600, flush: true })
+      const { id } = await BackupKey.read(file)
+      await writeLine(
+        terminal,
+        `created the key ${id} in ${file}; pass the file to every backup command as --backup-key`,
+      )
+      await writeLine(terminal, 'Copy it to a password manager now. Without it, its backups cannot be restored.')
+    })
+}
+
+interface CreateFlags extends ClusterOptions, BackupKeyOptions {
   readonly full?: true
   readonly follow?: true
   readonly interval?: number
@@ -56,10 +82,14 @@ function createCommand(context: Context): Command {
 The backup contains every write that was acknowledged before the command began, and all users and
 roles. The first backup in a location is full, and later ones are incremental. A backup that fails
 or is killed does not affect the others. With TLS, the command needs the "backup" permission.`,
-    examples: ['holdfast backup create /mnt/backups/shop', 'holdfast backup create s3://backups/shop --follow'],
+    examples: [
+      'holdfast backup create /mnt/backups/shop --backup-key backup.key',
+      'holdfast backup create s3://backups/shop --backup-key backup.key --follow',
+    ],
     timeoutMs: 60_000,
   })
     .addArgument(locationArgument())
+    .addOption(backupKeyOption())
     .addOption(
       new Option('--full', 'write all rows, not only those that changed since the last backup').conflicts([
         'follow',
@@ -86,7 +116,8 @@ function createBackup(context: Context, location: string, flags: CreateFlags): P
   const print = (result: BackupResult) =>
     writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
   const note = (text: string) => terminal.note(`${new Date().toISOString()} ${text}\n`)
-  return withRepository(location, (repository) =>
+  warnIfUnencrypted(terminal, flags)
+  return withRepository(location, flags, (repository) =>
     withCluster(context, flags, (db) =>
       interruptible(async (signal) => {
         const backup = new BackupJob({
@@ -142,8 +173,9 @@ function listCommand({ terminal }: Context): Command {
     examples: ['holdfast backup list /mnt/backups/shop'],
   })
     .addArgument(locationArgument())
-    .action(async (location: string, flags: OutputOptions) => {
-      const catalog = await withRepository(location, (repository) => repository.nonEmptyCatalog())
+    .addOption(backupKeyOption())
+    .action(async (location: string, flags: LocationFlags) => {
+      const catalog = await withRepository(location, flags, (repository) => repository.nonEmptyCatalog())
       const { cluster } = catalog.backups[0]!
       const restorable = catalog.restorable.map(({ from, to }) => {
         const backups = catalog.backups.filter((backup) => from <= backup.to && backup.to <= to)
@@ -167,12 +199,13 @@ function listCommand({ terminal }: Context): Command {
 
 function verifyCommand({ terminal }: Context): Command {
   return localCommand('verify', {
-    summary: 'read every backup file and check its checksum',
-    examples: ['holdfast backup verify /mnt/backups/shop'],
+    summary: 'read every backup file and check that it is intact',
+    examples: ['holdfast backup verify /mnt/backups/shop --backup-key backup.key'],
   })
     .addArgument(locationArgument())
-    .action((location: string, flags: OutputOptions) =>
-      withRepository(location, async (repository) => {
+    .addOption(backupKeyOption())
+    .action((location: string, flags: LocationFlags) =>
+      withRepository(location, flags, async (repository) => {
         const { problems, backups, bytes } = await repository.verify()
         if (problems.length > 0) {
           const advice =
@@ -181,6 +214,7 @@ function verifyCommand({ terminal }: Context): Command {
         }
         // This throws for a location without backups, which must not pass as verified.
         await repository.nonEmptyCatalog()
+        warnIfUnencrypted(terminal, flags)
         await writeResult(
           terminal,
           flags,
@@ -201,14 +235,15 @@ create a full backup regularly. The oldest backup that remains is verified befor
       examples: ['holdfast backup prune s3://backups/shop --retention 7d'],
     })
       .addArgument(locationArgument())
+      .addOption(backupKeyOption())
       // The minimum catches "--retention 7", which would mean 7 ms and delete nearly everything.
       .requiredOption(
         '--retention <duration>',
         'how far back from the newest backup restores must stay possible',
         duration({ minMs: 1_000 }),
       )
-      .action((location: string, flags: OutputOptions & { retention: number }) =>
-        withRepository(location, async (repository) => {
+      .action((location: string, flags: LocationFlags & { retention: number }) =>
+        withRepository(location, flags, async (repository) => {
           const deleted = (await repository.prune(flags.retention)).length
           // This throws for a location without backups, which is probably misspelled.
           await repository.nonEmptyCatalog()
@@ -218,7 +253,7 @@ create a full backup regularly. The oldest backup that remains is verified befor
   )
 }
 
-interface RestoreFlags extends OutputOptions {
+interface RestoreFlags extends LocationFlags {
   readonly dataDir: string
   readonly peers?: readonly string[]
   readonly node?: number
@@ -236,12 +271,13 @@ nodes; they do not need "holdfast init". The restored data is read back and chec
 backup. If the command fails, no node will start on the directory until you have run it again.
 Restored apps are paused until you run "holdfast app resume".`,
     examples: [
-      'holdfast backup restore /mnt/backups/shop --data-dir restored && holdfast start --data-dir restored',
+      'holdfast backup restore /mnt/backups/shop --backup-key backup.key --data-dir restored',
       `holdfast backup restore s3://backups/shop --at 2027-01-31T12:00:00Z --data-dir /var/lib/holdfast \\
-    --name second --peers 10.0.0.1:7500,10.0.0.2:7500,10.0.0.3:7500 --node 1`,
+    --backup-key backup.key --name second --peers 10.0.0.1:7500,10.0.0.2:7500,10.0.0.3:7500 --node 1`,
     ],
   })
     .addArgument(locationArgument())
+    .addOption(backupKeyOption())
     .requiredOption('--data-dir <folder>', 'the data directory, which must be empty or not exist')
     .addOption(atOption())
     .option('--peers <host:port,…>', `peer addresses of all new nodes (default: ${DEFAULT_PEER})`, addressList)
@@ -257,6 +293,7 @@ Restored apps are paused until you run "holdfast app resume".`,
         throw new HoldfastError('INVALID_ARGUMENT', '--name and --node are required when --peers lists several nodes')
       const { restoreNode } = await import('../../src/server/index.js')
       const restored = await restoreNode({ ...flags, location, dataDir, peers })
+      warnIfUnencrypted(terminal, flags)
       const { node, cluster, from, version, timestamp, rows, bytes } = restored
       const lines = [
         `restored and verified ${pluralize(rows, 'row')}, ${formatSize(bytes)}, as of ${new Date(timestamp).toISOString()}`,

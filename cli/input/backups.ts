@@ -1,8 +1,20 @@
 import { Argument, InvalidArgumentError, Option } from 'commander'
+import type { BackupKeyOptions } from '../../src/server/backup/stores/open.js'
+import type { Terminal } from '../output/terminal.js'
 
 const ISO_TIME_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-]\d\d:\d\d)$/
 
 export const locationArgument = () => new Argument('<location>', 'a folder, or s3://BUCKET/PREFIX')
+
+export const backupKeyOption = () =>
+  new Option('--backup-key <file>', 'the key from "holdfast backup create-key"').env('HOLDFAST_BACKUP_KEY')
+
+export function warnIfUnencrypted(terminal: Terminal, { backupKey }: BackupKeyOptions): void {
+  if (backupKey !== undefined) return
+  terminal.note(
+    'warning: without --backup-key, whoever has access to the backups can read them, and edit them unnoticed\n',
+  )
+}
 
 export const atOption = () =>
   new Option('--at <time>', 'a time with its zone, or a version (default: the newest)').argParser(parsePointInTime)

@@ -100,6 +100,7 @@ const OTHER_VARIABLES = [
   'HOLDFAST_USER',
   'HOLDFAST_PASSWORD',
   'HOLDFAST_TOKEN',
+  'HOLDFAST_BACKUP_KEY',
 ]
 /** Kubernetes sets these variables in every container if there is a service named holdfast. */
 const SERVICE_VARIABLE =

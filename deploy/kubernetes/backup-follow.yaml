@@ -44,6 +44,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - { name: DOMAIN, value: "holdfast.$(NAMESPACE).svc" }
             - { name: HOLDFAST_CERTS, value: /etc/holdfast/certs }
+            - { name: HOLDFAST_BACKUP_KEY, value: /etc/holdfast/key/backup.key }
             - name: HOLDFAST_ENDPOINTS
               value: holdfast-0.$(DOMAIN):7400,holdfast-1.$(DOMAIN):7400,holdfast-2.$(DOMAIN):7400
           resources:
@@ -55,6 +56,9 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: certs, mountPath: /etc/holdfast/certs, readOnly: true }
+            - { name: key, mountPath: /etc/holdfast/key, readOnly: true }
       volumes:
         - name: certs
           secret: { secretName: holdfast-backup-certs, defaultMode: 288 } # 0440
+        - name: key
+          secret: { secretName: holdfast-backup-key, defaultMode: 288 }

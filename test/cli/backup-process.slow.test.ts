@@ -38,7 +38,7 @@ async function succeeds(...argv: string[]): Promise<string> {
 }
 
 // Each test continues where the one before it ended.
-describe('the backup of a TLS cluster', () => {
+describe('the encrypted backup of a TLS cluster', () => {
   const password = 'a secret of ann'
   let folder: string
   let location: string
@@ -54,6 +54,8 @@ describe('the backup of a TLS cluster', () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
     location = join(folder, 'backups')
+    await succeeds('backup', 'create-key', join(folder, 'backup.key'))
+    vi.stubEnv('HOLDFAST_BACKUP_KEY', join(folder, 'backup.key'))
     const onCreated = (created: ProcessCluster) => {
       original = created
     }
@@ -65,6 +67,7 @@ describe('the backup of a TLS cluster', () => {
     await db.put('a', 1)
   })
   afterAll(async () => {
+    vi.unstubAllEnvs()
     await db?.close()
     await original.stop()
     rmSync(folder, { recursive: true })

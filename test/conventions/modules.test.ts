@@ -286,6 +286,7 @@ const restrictedPackages: readonly {
       'src/platform/deploy/packaging/',
       'src/platform/runner/node/',
       'src/app/process/subprocess/main.ts',
+      'src/server/backup/stores/key.ts',
       'src/server/backup/stores/open.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',

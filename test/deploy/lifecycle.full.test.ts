@@ -261,6 +261,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
         'holdfast schedule pause reports': '',
       })
       staging = machine.openTerminal('staging')
+      await staging.run('tar -xOf holdfast-keys.tar etc/holdfast/saver/backup.key > backup.key')
       await staging.start(steps.block('holdfast start'), /"ready"/)
       await staging.start(steps.block('holdfast runner'), /"ready"/)
       expect(await staging.run('holdfast entity query account/ann balance --timeout 1m')).toMatch(/^8200$/m)
@@ -313,6 +314,11 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       await machine.loseAllButBackups()
       requestsBeforeLoss = provider.requests.length
       expect(provider.ledger('charge')).toEqual(confirmedOrders())
+    })
+
+    it('leaves backups that are useless without their key', async () => {
+      const verify = `holdfast backup verify ${join(machine.volume('backups'), 'first')}`
+      expect(await machine.openTerminal('thief').run(verify, { exit: 5 })).toContain('are encrypted with the key')
     })
 
     it('is restored from the backups and the exported keys, with the shop paused', async () => {

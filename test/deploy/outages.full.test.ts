@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { RunnerService } from '../../src/platform/runner/node/service.js'
+import { generateBackupKey } from '../../src/server/backup/stores/key.js'
 import { CliProcess } from '../cli/cli-process.js'
 import { freeAddress } from '../server/support.js'
 import { WAIT } from '../support/wait.js'
@@ -33,7 +34,12 @@ describe.skipIf(!hasPrometheus)('an alert fires (needs prometheus)', () => {
     location = await fixture.folder()
     const backupAddress = await freeAddress()
     const [, line = ''] = /^ExecStart=holdfast (.*)/m.exec(readDeployFile('systemd/holdfast-backup-follow.service'))!
-    const command = line.replace(/\$\{BACKUP_LOCATION\}/, location).replace('0.0.0.0:7950', backupAddress)
+    const key = join(await fixture.folder(), 'backup.key')
+    await writeFile(key, generateBackupKey())
+    const command = line
+      .replace('/etc/holdfast/backup.key', key)
+      .replace(/\$\{BACKUP_LOCATION\}/, location)
+      .replace('0.0.0.0:7950', backupAddress)
     backup = new CliProcess([...command.split(' '), '--interval=1s'], { env: fixture.environmentOf('host-saver') })
     fixture.onCleanup(() => backup.stop('SIGKILL'))
     await backup.until(/full backup/)
@@ -52,7 +58,7 @@ describe.skipIf(!hasPrometheus)('an alert fires (needs prometheus)', () => {
 
   /** Reading a FIFO blocks forever, as on a network file system whose server is gone. */
   function blockBackupLocation(): void {
-    const script = 'kill -STOP $0; for file in *.json; do rm "$file"; mkfifo "$file"; done; kill -CONT $0'
+    const script = 'kill -STOP $0; for file in *.json.*.enc; do rm "$file"; mkfifo "$file"; done; kill -CONT $0'
     execFileSync('sh', ['-c', script, String(backup.pid)], { cwd: join(location, 'manifests') })
   }
 

@@ -96,6 +96,7 @@ const functions: Record<string, CallCase> = {
     args: [
       {
         location: INVALID_PATH,
+        backupKey: INVALID_PATH,
         dataDir: INVALID_PATH,
         peers: [UNREACHABLE],
         node: 1,

@@ -57,7 +57,7 @@ export interface Manifest {
   readonly policy: string
 }
 
-/** A file of a backup is missing or fails its checksum. */
+/** A file of a backup is missing, or fails its checksum or its authentication. */
 export class CorruptBackupError extends HoldfastError {
   override readonly name = 'CorruptBackupError'
 

@@ -29,6 +29,13 @@ import { checkClusterName } from './fork.js'
 export interface RestoreOptions {
   /** The location of the backups: a folder, or `s3://bucket/prefix`. S3 requires the package `@aws-sdk/client-s3`. */
   readonly location: string
+  /**
+   * The path of the file from `holdfast backup create-key`. With it, only backups that were written with this key are
+   * accepted.
+   *
+   * @defaultValue no key, which reads only unencrypted backups, and cannot tell whether they were edited
+   */
+  readonly backupKey?: string | undefined
   /** The data directory to create. It must be empty or not exist. */
   readonly dataDir: string
   /** The peer addresses (host:port) of all nodes of the new cluster. */
@@ -74,6 +81,7 @@ export interface RestoreResult {
 
 const OPTION_TYPES = {
   location: 'a string',
+  backupKey: 'a string or undefined',
   dataDir: 'a string',
   peers: 'an array of strings',
   node: 'a positive integer or undefined',
@@ -93,11 +101,12 @@ const DESCRIPTOR_BYTES = 64 + 32 * REPLICAS_MAX
  * start the nodes. If the call fails, no node can start on the directory until it has been repeated successfully.
  *
  * @throws HoldfastError INVALID_ARGUMENT if an option is invalid; NOT_FOUND if no backup covers `at`;
- * FAILED_PRECONDITION if the backups have an unsupported format, or the directory is not empty; DATA_LOSS if a backup
- * is corrupt; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE if the location cannot be read.
+ * FAILED_PRECONDITION if the backups have an unsupported format or do not match `backupKey`, or the directory is not
+ * empty; DATA_LOSS if a backup is corrupt or fails authentication; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE if the
+ * location cannot be read.
  * @example
  * ```ts
- * await restoreNode({ location: './backups', dataDir: './restored', peers: ['127.0.0.1:7500'] })
+ * await restoreNode({ location: './backups', backupKey: 'backup.key', dataDir: './restored', peers: ['127.0.0.1:7500'] })
  * ```
  */
 export async function restoreNode(options: RestoreOptions): Promise<RestoreResult> {
@@ -121,7 +130,7 @@ export async function restoreNode(options: RestoreOptions): Promise<RestoreResul
   // Mark the directory as restoring before reading the backup. Otherwise a failure would leave it empty, and a node
   // started on it would wait for `init` like a new one.
   return restoreDataDirectory(dataDir, (files) =>
-    withRepository(location, async (repository) => {
+    withRepository(location, options, async (repository) => {
       const plan = await planRestore(repository, point)
       const config = restoredBootstrapConfig(plan, { peers, name, replicas: options.replicas ?? null })
       const { rows, bytes } = await writeDataDirectory({

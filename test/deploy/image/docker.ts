@@ -19,10 +19,10 @@ compose
   .requiredOption('--rm')
   .option('--no-deps')
   .option('-T')
-  .option('-v <volume>')
+  .option('-v <volume>', 'can be repeated', (volume: string, earlier: string[]) => [...earlier, volume], [])
   .option('--entrypoint <program>')
-  .action((service: string, command: string[], { v, entrypoint }: { v?: string; entrypoint?: string }) => {
-    const overrides = { command, ...(v && { volumes: [v] }), ...(entrypoint && { entrypoint: [entrypoint] }) }
+  .action((service: string, command: string[], { v, entrypoint }: { v: string[]; entrypoint?: string }) => {
+    const overrides = { command, volumes: v, ...(entrypoint && { entrypoint: [entrypoint] }) }
     process.exitCode = services.run(service, overrides)
   })
 

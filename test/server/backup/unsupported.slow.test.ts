@@ -27,7 +27,7 @@ it('backups of format 1 are rejected and left untouched', async () => {
   await expect(
     restoreNode({ location, dataDir: join(folder, 'restored'), peers: ['127.0.0.1:1'] }),
   ).rejects.toMatchObject(error)
-  await withRepository(location, async (repository) => {
+  await withRepository(location, {}, async (repository) => {
     await expect(repository.verify()).rejects.toMatchObject(error)
     await expect(repository.prune(0)).rejects.toMatchObject(error)
   })

@@ -5,16 +5,25 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { openNodeFiles } from '../../../store/storage/files-node.js'
 import { BackupRepository } from '../repository.js'
 import type { BackupStore } from '../store.js'
+import { EncryptedStore, unencryptedStore } from './encryption.js'
 import { filesStore } from './files.js'
+import { BackupKey } from './key.js'
+
+export interface BackupKeyOptions {
+  /** The path of the key file. Without it, the backups must be unencrypted. */
+  readonly backupKey?: string | undefined
+}
 
 /** Runs `action` on the backups in a folder, or under `s3://bucket/prefix`. */
 export async function withRepository<T>(
   location: string,
+  { backupKey }: BackupKeyOptions,
   action: (repository: BackupRepository) => Promise<T>,
 ): Promise<T> {
+  const key = backupKey === undefined ? null : await BackupKey.read(backupKey)
   const store = await openStore(location)
   try {
-    return await action(new BackupRepository(store))
+    return await action(new BackupRepository(key === null ? unencryptedStore(store) : new EncryptedStore(store, key)))
   } finally {
     await store.close()
   }
