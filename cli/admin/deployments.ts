@@ -3,12 +3,16 @@ import { requirePermission } from '../../src/app/process/security.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { ANYBODY } from '../../src/common/access/principal.js'
 import type { HoldfastError } from '../../src/common/base/errors.js'
-import { type BundleOptions, bundleApp } from '../../src/platform/deploy/bundle.js'
+import { type BuildResult, type BundleOptions, bundleApp } from '../../src/platform/deploy/bundle.js'
+import { decodeIndex } from '../../src/platform/deploy/file-index.js'
+import { describeNewFiles } from '../../src/platform/deploy/new-files.js'
 import { deploy } from '../../src/platform/deploy/operations.js'
+import { readActiveFiles } from '../../src/platform/deploy/release-data.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import type { Activated, DeployContext, DeployOptions } from '../../src/platform/deploy/types.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
+import { printable } from '../output/printable.js'
 import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
 
 /** The least that a command waits for runners at each step. A longer --timeout raises it. */
@@ -35,18 +39,39 @@ export function withDeployment<T>(
   })
 }
 
+interface DeployFileOptions extends BundleOptions, DeployOptions {
+  /** Called before the upload. */
+  readonly onBundled?: (bundle: BuildResult) => Promise<void>
+}
+
+/** Tells the user which files a bundle adds to those of the active release. */
+export async function printNewFiles(
+  terminal: Terminal,
+  deployment: DeployContext,
+  { code }: BuildResult,
+): Promise<void> {
+  const names = describeNewFiles(decodeIndex(code), await readActiveFiles(deployment))
+  if (names.length === 0) return
+  terminal.note(`new in this release, besides code: ${printable(names.join(', '))}\n`)
+}
+
 /** Bundles a file and deploys it. */
 export async function deployFile(
   deployment: DeployContext,
   file: string,
-  options: BundleOptions & DeployOptions,
+  options: DeployFileOptions,
 ): Promise<Activated> {
   const bundle = await bundleApp(file, options)
+  await options.onBundled?.(bundle)
   const warnings = [...bundle.warnings]
   const { user } = await deployment.db.auth.whoAmI()
   const author = user === ANYBODY.user ? hostname() : user
   const activated = await deploy(deployment, { ...bundle, author }, options).catch((error: HoldfastError) => {
-    if (error.code !== 'DATA_LOSS') throw error
+    if (error.code !== 'DATA_LOSS') {
+      // The release may have failed for lack of a file that was left out.
+      for (const warning of warnings) error.message += `\nwarning: ${warning}`
+      throw error
+    }
     warnings.push('a stored file was corrupt, so all files were uploaded again')
     return deploy(deployment, { ...bundle, author }, { ...options, uploadsAll: true })
   })

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander'
 import { expectAppFile } from '../../src/platform/deploy/bundle.js'
 import { rollback } from '../../src/platform/deploy/operations.js'
 import type { ActivateOptions, DeployOptions } from '../../src/platform/deploy/types.js'
-import { deployFile, printActivation, withDeployment } from '../admin/deployments.js'
+import { deployFile, printActivation, printNewFiles, withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument, appName } from '../input/apps.js'
@@ -18,7 +18,8 @@ export function deployCommand(context: Context): Command {
   return clusterCommand('deploy', {
     details: `
 Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
-files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
+files, keys, databases, exports, data files that no code names, and what .gitignore or .holdfastignore
+lists stay out. A release that contains one of the app's secrets is refused. Types are not checked.
 
 A runner first loads the release, and replays the open runs of its workflow functions for up to 15 s.
 If that fails, or if the release is incompatible with the stored data, the previous one keeps
@@ -44,9 +45,13 @@ rolled back. The command returns once old code takes no new work.`,
     .action(async (file: string, options: ClusterOptions & DeployOptions & { app: string }) => {
       const { app } = options
       await expectAppFile(file)
-      await withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) =>
-        printActivation(context.terminal, options, app, await deployFile(deployment, file, options)),
-      )
+      await withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) => {
+        const activated = await deployFile(deployment, file, {
+          ...options,
+          onBundled: (bundle) => printNewFiles(context.terminal, deployment, bundle),
+        })
+        await printActivation(context.terminal, options, app, activated)
+      })
     })
 }
 

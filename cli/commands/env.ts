@@ -5,6 +5,7 @@ import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
 import type { EnvValue } from '../../src/platform/deploy/rows.js'
+import { NewSecretCheck } from '../../src/platform/deploy/secret-search.js'
 import { encryptSecret, generateSecretsKey } from '../../src/platform/deploy/secrets.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import { readRunners } from '../../src/platform/deploy/status.js'
@@ -49,7 +50,8 @@ function setCommand(context: Context): Command {
     summary: "set variables, and replace the app's hosts",
     details: `
 Variables belong to the app, so they can be set before the first deploy, and survive a rollback. A
-secret is encrypted to the --secrets-key of the app's runners, one of which must be running.`,
+secret is encrypted to the --secrets-key of the app's runners, one of which must be running. It is
+refused if one of the app's stored releases contains it.`,
     examples: ['holdfast env set shop CURRENCY=EUR REGION=eu', 'holdfast env set shop API_KEY --secret < key.txt'],
   })
     .addArgument(appArgument())
@@ -57,11 +59,8 @@ secret is encrypted to the --secrets-key of the app's runners, one of which must
     .option('--secret', 'read the value from standard input, without its final line break, and encrypt it')
     .action((app: string, variables: string[], options: ClusterOptions & { secret?: true }) =>
       withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) => {
-        const entries = options.secret
-          ? [await secretEntry(deployment, variables, context.terminal)]
-          : variables.map(plainEntry)
-        printWarnings(context.terminal, await updateEnv(deployment, Object.fromEntries(entries)))
-        const names = entries.map(([name]) => name)
+        const set = options.secret ? setSecret : setPlain
+        const names = await set(deployment, variables, context.terminal)
         await writeResult(context.terminal, options, { app, set: names }, `set ${names.join(', ')} for ${app}`)
       }),
     )
@@ -106,23 +105,39 @@ function createKeyCommand({ terminal }: Context): Command {
     })
 }
 
+/** Returns the names that it has set, as does `setSecret`. */
+async function setPlain(
+  deployment: DeployContext,
+  variables: readonly string[],
+  terminal: Terminal,
+): Promise<string[]> {
+  const entries = variables.map(plainEntry)
+  printWarnings(terminal, await updateEnv(deployment, Object.fromEntries(entries)))
+  return entries.map(([name]) => name)
+}
+
 function plainEntry(text: string): [string, EnvValue] {
   const at = text.indexOf('=')
   if (at < 0) throw invalidArgument('the variable', text, 'NAME=VALUE, or NAME with --secret')
   return [text.slice(0, at), { value: text.slice(at + 1) }]
 }
 
-async function secretEntry(
+async function setSecret(
   deployment: DeployContext,
   [name = '', ...others]: readonly string[],
   terminal: Terminal,
-): Promise<[string, EnvValue]> {
+): Promise<string[]> {
   if (name.includes('=') || others.length > 0) {
     const why = 'other users of this machine can see arguments'
     throw new HoldfastError('INVALID_ARGUMENT', `with --secret, pass one NAME, and its value on standard input: ${why}`)
   }
   const publicKey = await publicKeyOf(deployment)
-  return [name, { secret: await encryptSecret(publicKey, { app: deployment.app, name }, await readSecret(terminal)) }]
+  const value = await readSecret(terminal)
+  const secret = await encryptSecret(publicKey, { app: deployment.app, name }, value)
+  const check = new NewSecretCheck(deployment, { name, value })
+  const warnings = await updateEnv(deployment, { [name]: { secret } }, (spec) => check.run(spec))
+  printWarnings(terminal, [...check.warnings, ...warnings])
+  return [name]
 }
 
 async function readSecret(terminal: Terminal): Promise<string> {

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { parseAllDocuments } from 'yaml'
 import { issueCertificates } from '../../cli/admin/cert-folder.js'
 import { fetchPage } from '../../cli/debug/cluster.js'
 import { readStartSettings } from '../../cli/node/start-config.js'
@@ -57,6 +58,17 @@ describe.each(deployments)('$name', ({ file, env, grace }) => {
   it('has a grace period well above the shutdown timeout of a node', () => {
     expect(grace * 1_000).toBeGreaterThanOrEqual(STOP_MS_MAX + 5_000)
   })
+})
+
+it.each(['backup', 'backup-follow'])('the pod of %s.yaml has the backup key where its commands look for it', (name) => {
+  const { spec } = parseAllDocuments(readDeployFile(`kubernetes/${name}.yaml`))
+    .at(-1)!
+    .toJS()
+  const { containers, volumes } = (spec.jobTemplate?.spec ?? spec).template.spec
+  const [{ env, volumeMounts }] = containers
+  const isKey = (each: { name: string }) => each.name === 'key'
+  expect(volumes.find(isKey).secret.secretName).toBe('holdfast-backup-key')
+  expect(env).toContainEqual({ name: 'HOLDFAST_BACKUP_KEY', value: `${volumeMounts.find(isKey).mountPath}/backup.key` })
 })
 
 it('no pod waits for the readiness of another, which needs a majority', () => {

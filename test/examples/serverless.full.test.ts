@@ -98,7 +98,10 @@ describe.sequential('holdfast dev with a file', () => {
   })
 
   it('has a runner, to which the card game deploys with one command', async () => {
-    expect(await cli(`deploy ${root}/examples/cards/app.ts --app cards`)).toMatchObject({ exit: 0, err: '' })
+    expect(await cli(`deploy ${root}/examples/cards/app.ts --app cards`)).toMatchObject({
+      exit: 0,
+      err: expect.not.stringContaining('warning'),
+    })
     const [, url] = await dev.until(/cards serves HTTP at (\S+)/)
     expect(await (await fetch(url!)).text()).toContain('Three cards')
     expect((await fetch(`${url}/kill-host`, { method: 'POST' })).status).toBe(404)
@@ -110,7 +113,10 @@ describe.sequential('holdfast dev with a file', () => {
   })
 
   it("creates the shop's tables when it is deployed", async () => {
-    expect(await cli(`deploy ${root}/examples/shop/app.ts --app shop`)).toMatchObject({ exit: 0, err: '' })
+    expect(await cli(`deploy ${root}/examples/shop/app.ts --app shop`)).toMatchObject({
+      exit: 0,
+      err: expect.not.stringContaining('warning'),
+    })
     const order = JSON.stringify({ customer: 'ann', address: 'Pune', lines: [{ sku: 'lamp', quantity: 1 }] })
     // The payment comes after the order has been written to its table.
     expect((await cli(`invoke checkout ${order} --app shop`)).err).toContain('NO_FUNDS')

@@ -31,6 +31,10 @@ export interface FileIndex {
   readonly native: readonly NativePackage[]
 }
 
+export function isInPackage({ path }: IndexedFile): boolean {
+  return /(^|\/)node_modules\//.test(path)
+}
+
 export function hashChunk(content: Uint8Array): string {
   return createHash('sha256').update(content).digest('base64url')
 }

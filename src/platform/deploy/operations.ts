@@ -109,11 +109,12 @@ export async function rollback(context: DeployContext, to?: number, options: Act
 
 /**
  * Sets environment variables, removes those given as null, and replaces the hosts. It works before the first deploy.
- * Returns warnings.
+ * `check` gets the spec that is about to be replaced, and throws to refuse the change. Returns warnings.
  */
 export async function updateEnv(
   context: DeployContext,
   changes: Readonly<Record<string, EnvValue | null>>,
+  check?: (spec: AppSpec) => Promise<void>,
 ): Promise<string[]> {
   const badName = Object.keys(changes).find((name) => !/^[A-Za-z_]\w*$/.test(name) || name === '__proto__')
   if (badName !== undefined)
@@ -122,7 +123,8 @@ export async function updateEnv(
   const stamped = Object.entries(changes).map(
     ([name, value]) => [name, value !== null && 'secret' in value ? { ...value, cluster } : value] as const,
   )
-  const spec = await updateSpec(context, (current) => {
+  const spec = await updateSpec(context, async (current) => {
+    if (check !== undefined) await check(current)
     const entries = Object.entries({ ...current.env, ...Object.fromEntries(stamped) })
     const env = Object.fromEntries(entries.filter((entry): entry is [string, EnvValue] => entry[1] !== null))
     const { length } = encode(env)

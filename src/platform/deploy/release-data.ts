@@ -10,7 +10,7 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
 import { deployKeys, parseCodeKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { corruptRelease } from './file-index.js'
+import { corruptRelease, decodeIndex, type IndexedFile } from './file-index.js'
 import { readSpec } from './spec.js'
 import type { Bundle, DeployContext } from './types.js'
 
@@ -75,6 +75,18 @@ export async function readCode(store: AppStore, release: number): Promise<Uint8A
   for await (const { value } of db.scan<Uint8Array>(span)) parts.push(value)
   await expectNotDeleted(store, release)
   return Buffer.concat(parts)
+}
+
+/** Lists the files of the active release. There are none if the app has no release, or only a corrupt one. */
+export async function readActiveFiles(store: AppStore): Promise<readonly IndexedFile[]> {
+  try {
+    const { release } = await readSpec(store)
+    return release === null ? [] : decodeIndex(await readCode(store, release)).files
+  } catch (error) {
+    const { code } = error as HoldfastError
+    if (code === 'NOT_FOUND' || code === 'DATA_LOSS') return []
+    throw error
+  }
 }
 
 /** Opens the chunks of a release for reading. The reader throws `DATA_LOSS` for a chunk that is not stored. */

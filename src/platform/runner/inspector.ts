@@ -2,6 +2,7 @@ import { coalesced, every } from '../../app/runtime/base/timing.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
+import { readActiveFiles } from '../deploy/release-data.js'
 import { type AppSpec, DEPLOY_EXPIRY_MS, DEPLOY_HEARTBEAT_MS, type ManifestRow, type RunName } from '../deploy/rows.js'
 import { tryBatch } from '../deploy/spec.js'
 import type { AppState } from './app-state.js'
@@ -78,8 +79,9 @@ export class Inspector {
     })
     if (isWanted()) {
       const stop = every(ports.clock, DEPLOY_HEARTBEAT_MS, () => void refresh().catch(onError))
+      const candidate = { env: spec.env, readActiveFiles: () => readActiveFiles(this.#state) }
       const row = await ports.processes
-        .inspect(source, isWanted, mayMigrate ? { mayMigrate } : { mayMigrate, replays: 'all' })
+        .inspect(source, isWanted, mayMigrate ? { mayMigrate } : { mayMigrate, replays: 'all', candidate })
         .then((loaded) => this.#compareWithActive(spec, loaded, isWanted))
         .finally(stop)
       if (!isInterrupted) return this.#write(pass, row)

@@ -1,6 +1,7 @@
 import type { HostLoad } from '../../app/runtime/base/load.js'
 import type { Holdfast } from '../../client/types.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
+import type { IndexedFile } from '../deploy/file-index.js'
 import type { ChunkReader } from '../deploy/release-data.js'
 import type { Env, ManifestRow, ReleaseRow, ReplayRequest } from '../deploy/rows.js'
 
@@ -47,7 +48,16 @@ export interface HostProcess {
   kill(reason: string): void
 }
 
+/** What it takes to search a new release for its app's secrets. */
+export interface CandidateCheck {
+  /** Unlike the environment of the release, it includes the secrets that are withheld from a paused copy. */
+  readonly env: Env
+  readActiveFiles(): Promise<readonly IndexedFile[]>
+}
+
 export interface InspectOptions {
+  /** If set, a release that contains a secret is refused before any of its code runs. */
+  readonly candidate?: CandidateCheck
   readonly mayMigrate: boolean
   /** The open runs to replay, if the release has workflow functions. */
   readonly replays?: ReplayRequest | undefined

@@ -54,15 +54,15 @@ describe('bundling', () => {
   })
 
   it('gives the same result for the same files', async () => {
-    const project = projectWith({ 'package.json': '{}', 'a.txt': 'a' })
+    const project = projectWith({ 'package.json': '{}', 'a.md': 'a' })
     expect((await bundle(project)).sha256).toBe((await bundle(project)).sha256)
   })
 
   it('does not upload a file that has changed since it was hashed', async () => {
-    const project = projectWith({ 'package.json': '{}', 'a.txt': 'a' })
+    const project = projectWith({ 'package.json': '{}', 'a.md': 'a' })
     const { chunks } = await bundle(project)
-    project.write('a.txt', 'b')
-    await expect(Promise.all([...chunks!.values()].map(({ read }) => read()))).rejects.toThrow('a.txt changed during')
+    project.write('a.md', 'b')
+    await expect(Promise.all([...chunks!.values()].map(({ read }) => read()))).rejects.toThrow('a.md changed during')
   })
 })
 
@@ -86,6 +86,15 @@ describe('a release', () => {
     ],
     ['the data of nodes', { 'data/FORMAT': '', 'data/node.json': '', 'dev/dev.json': '', 'dev/node-1/x': '' }],
     ['other databases, and logs', { 'pg/PG_VERSION': '', 'app.sqlite': '', 'app.db-wal': '', 'out.log': '' }],
+    [
+      'the export of an app, even in a named folder',
+      {
+        'app.ts': "export const a = 'data'",
+        'data/shop/manifest.json': JSON.stringify({ app: 'shop', cluster: 'c0'.repeat(16) }, null, 2),
+        'data/shop/states/cart.jsonl': '',
+      },
+    ],
+    ['interrupted exports', { 'all.jsonl.0a1b2c3d.part': '', 'shop.0a1b2c3d.part/manifest.json': '' }],
     ['what Git ignores', { '.gitignore': 'uploads/', 'uploads/a': '', 'web/.gitignore': '*.tmp', 'web/a.tmp': '' }],
     ['secrets that Git tracks', { '.gitignore': '!.env', '.env': '' }],
     ['what .holdfastignore lists', { '.holdfastignore': 'docs', 'docs/a.md': '' }],
@@ -98,7 +107,18 @@ describe('a release', () => {
 
   it.each<[string, Files, string[]]>([
     ['files that the code never names', { 'views/a.ejs': '', empty: '' }, ['views/a.ejs', 'empty']],
-    ['certificates', { 'ca.pem': '-----BEGIN CERTIFICATE-----' }, ['ca.pem']],
+    [
+      'a certificate that the code names',
+      { 'app.ts': "export const a = 'ca.pem'", 'ca.pem': '-----BEGIN CERTIFICATE-----' },
+      ['ca.pem'],
+    ],
+    [
+      'data in a folder that the code names',
+      { 'app.ts': "export const a = 'rates'", 'rates/eu.csv': '' },
+      ['rates/eu.csv'],
+    ],
+    ['imported text', { 'app.ts': "export { default } from './terms.txt?raw'", 'terms.txt': '' }, ['terms.txt']],
+    ['data that .holdfastignore asks for', { '.holdfastignore': '!rates', 'rates/eu.csv': '' }, ['rates/eu.csv']],
     ['code with the name of a secret', { 'a.env.js': '', 'credentials.json': '{}' }, ['a.env.js', 'credentials.json']],
     ['what .holdfastignore asks for', { '.holdfastignore': '!geo.db', 'geo.db': '' }, ['geo.db']],
     [
@@ -113,6 +133,28 @@ describe('a release', () => {
     ],
   ])('has %s', async (_, files, expected) => {
     expect((await bundleProject(files)).paths).toEqual([...BASE, ...expected].sort())
+  })
+
+  it.each([
+    'key.txt',
+    'notes/test-key.txt',
+    'all.jsonl.gz',
+    'Customers.CSV',
+    'holdfast-keys.tar',
+    'ca.crt',
+    'nohup.out',
+  ])('leaves out %s if no code names it, and says so', async (name) => {
+    expect(await bundleProject({ [name]: 'x' })).toMatchObject({
+      paths: BASE,
+      warnings: [expect.stringContaining(name)],
+    })
+  })
+
+  it('does not warn of a stray file that .holdfastignore lists', async () => {
+    expect(await bundleProject({ 'key.txt': 'x', '.holdfastignore': 'key.txt' })).toMatchObject({
+      paths: BASE,
+      warnings: [],
+    })
   })
 
   it('has only the files that its code names if there is no package.json', async () => {
@@ -138,11 +180,11 @@ describe('a release', () => {
   })
 
   it('leaves out what Git ignores only on this machine', async () => {
-    const project = projectWith({ 'package.json': '{}', 'notes.txt': '', 'passwords.txt': '' })
+    const project = projectWith({ 'package.json': '{}', 'notes.md': '', 'passwords.md': '' })
     const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path, stdio: 'pipe' })
     git('init')
-    git('config', 'core.excludesFile', project.write('.global-ignore', 'notes.txt'))
-    project.write('.git/info/exclude', '/passwords.txt')
+    git('config', 'core.excludesFile', project.write('.global-ignore', 'notes.md'))
+    project.write('.git/info/exclude', '/passwords.md')
     expect((await bundle(project)).paths).toEqual(BASE)
   })
 

@@ -39,7 +39,7 @@ export interface CompiledApp {
   readonly modules: ReadonlySet<string>
   /** The files that have an output. */
   readonly compiled: ReadonlySet<string>
-  /** The JSON files that compiled modules contain. */
+  /** The JSON and text files that compiled modules contain. */
   readonly inlined: ReadonlySet<string>
   readonly warnings: readonly string[]
 }
@@ -173,7 +173,10 @@ export class Compiler {
         sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
       },
     })
-    for (const id of output[0].moduleIds) if (isAbsolute(id) && id.endsWith('.json')) this.#inlined.add(id)
+    for (const id of output[0].moduleIds.filter(isAbsolute)) {
+      if (id.endsWith('.json')) this.#inlined.add(id)
+      if (id.endsWith(RAW_SUFFIX)) this.#inlined.add(id.slice(0, -RAW_SUFFIX.length))
+    }
     return output[0].code
   }
 

@@ -9,14 +9,30 @@ import { ancestorsOf, emittedPathOf, isWithin, locate } from './paths.js'
 export const IGNORE_FILE = '.holdfastignore'
 const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars(\.json)?|tfstate)(~|\.(bak|backup|old|orig|local))?$/i
 const DATA_NAME = /\.(log|rdb|(db|sqlite3?)(-wal|-shm|-journal)?)$/
-/** Keys in the formats of PEM (also inside JSON), PuTTY, age, AWS and Kubernetes. A mere mention has no key after it. */
+/** Notes, tables, dumps, archives and certificates. An app may read one, but more often it was just left there. */
+const STRAY_NAME =
+  /(\.(txt|jsonl|ndjson|csv|tsv|xlsx?|parquet|duckdb|har|dump|out|secret|token|bak|old|orig|tar|zip|gz|zst|xz|pem|crt|cer|csr)|~)$/i
+/** The files of a backup, and the file or folder of an interrupted export. */
+const OUTPUT_NAME = /^\d{16}-(full|incremental|changes)-\d+-[\da-f]{32}-|\.[\da-f]{8}\.part$/
+/** How the output of `holdfast export`, `auth export`, `debug` and `workflow journal` begins. */
+const OUTPUT_CONTENTS = [
+  /^\{"key":.*,"codec":"\w+"(,"expiresAt":\d+)?\}\r?\n/,
+  /^\{\s*"users":[\s\S]*"scrypt-\d+-\d+-\d+/,
+  /^\{\s*"at": "[^"]+",\s*"missing": \{/,
+  /^\{\s*"format": ?[^,]+,\s*"workflow":[\s\S]*"turns":/,
+]
+/** How manifest.json begins in the folder that `holdfast export --app` writes. */
+const EXPORT_MANIFEST = /^\{\s*"app": "[^"]+",\s*"cluster": "[\da-f]{32}"/
+/** Keys of PEM (also inside JSON), PuTTY, age, AWS, Kubernetes and backups. A mere mention has no key after it. */
 const SECRET_CONTENTS = [
   /-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+([\w+/]{32}|[\w-]+: )/,
   /^PuTTY-User-Key-File-\d/,
   /AGE-SECRET-KEY-1[A-Z\d]{58}/,
   /^aws_secret_access_key *= *[\w+/]{40}/m,
   /client-key-data: [\w+/]{32}/,
+  /HOLDFAST-BACKUP-KEY-1-[\da-f]{64}/,
 ]
+const OUTPUT_REASON = 'looks like an export or a backup'
 const KEY_SEARCH_BYTES = 64 * 1024
 /** The files that identify the folders of a node, `holdfast dev`, LevelDB, PostgreSQL, MySQL and MongoDB. */
 const DATA_MARKERS = [
@@ -66,6 +82,11 @@ export class Exclusions {
   of(path: string): Exclusion | null {
     const verdict = this.#verdictOf(path)
     return typeof verdict === 'string' ? null : verdict
+  }
+
+  /** Whether a file that is not excluded should still be deployed only if the code names it. */
+  mayBeStray(file: string): boolean {
+    return STRAY_NAME.test(file) && this.#verdictOf(file) === 'included'
   }
 
   /** Whether a rule such as `!jobs/*.ts` selects a TypeScript file. One such as `!src/**` only deploys it. */
@@ -137,6 +158,8 @@ function localIgnoreFilesOf(repository: string): string[] {
 
 function folderRisk(path: string): string | null {
   if (isHidden(path)) return 'is hidden'
+  if (OUTPUT_NAME.test(basename(path)) || EXPORT_MANIFEST.test(readStart(join(path, 'manifest.json'))))
+    return OUTPUT_REASON
   const holdsData = DATA_MARKERS.some((names) => names.every((name) => existsSync(join(path, name))))
   return holdsData ? 'is the folder of a database' : null
 }
@@ -145,6 +168,7 @@ function fileRisk(path: string): string | null {
   if (isHidden(path)) return 'is hidden'
   if (DATA_NAME.test(path)) return 'looks like a database or a log'
   const start = readStart(path)
+  if (OUTPUT_NAME.test(basename(path)) || OUTPUT_CONTENTS.some((pattern) => pattern.test(start))) return OUTPUT_REASON
   const isSecret = SECRET_NAME.test(path) || SECRET_CONTENTS.some((pattern) => pattern.test(start))
   return isSecret ? 'looks like a secret' : null
 }

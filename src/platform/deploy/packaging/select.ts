@@ -41,6 +41,7 @@ const SOURCE_MAP = /\.[cm]?[jt]s\.map$/
 const TYPESCRIPT = /(?<!\.d|\.test|\.spec)\.[cm]?tsx?$/
 const TOOL_CONFIG = /\.config\.[cm]?ts$/
 const PATH_LENGTH_MAX = 256
+const STRAY_FILES_SHOWN = 10
 
 /** All paths are absolute. */
 export interface Selection {
@@ -123,6 +124,7 @@ class Selector {
       await this.#addIndirectDependencies()
       // Such a dependency may be a workspace, with modules and files of its own.
     } while (this.#modules.size + this.#projects.size > ownCount)
+    this.#removeStrayFiles()
     const links = this.#resolveLinks()
     this.#removeReplacedSources()
     this.#checkBuildPatterns()
@@ -189,6 +191,22 @@ class Selector {
     const source = sourceOfMissing(path)
     if (source === null || installedPackageOf(source) !== null || this.#exclusions.of(source) !== null) return
     if (locate(source)?.path === source) this.#loadedByPath.add(source)
+  }
+
+  /** Leaves out files such as key.txt and customers.csv, unless the code names them or their folder (decision 0236). */
+  #removeStrayFiles(): void {
+    const isUsed = (file: string) =>
+      this.#namedFiles.has(file) || this.#modules.has(file) || this.#app.inlined.has(file)
+    const stray = [...this.#files].filter(
+      (file) => installedPackageOf(file) === null && !isUsed(file) && this.#exclusions.mayBeStray(file),
+    )
+    if (stray.length === 0) return
+    for (const file of stray) this.#files.delete(file)
+    const names = stray.slice(0, STRAY_FILES_SHOWN).map((file) => relative(this.#root, file))
+    if (stray.length > names.length) names.push(`and ${stray.length - names.length} more`)
+    const problem = `these files are not deployed, because no code names them or their folder: ${names.join(', ')}`
+    const advice = `Move them away, or list them in ${IGNORE_FILE}. If the app does read one, write !NAME there instead`
+    this.#warnings.set(problem, `${problem}. ${advice}`)
   }
 
   /** Code that lists a folder often accepts both extensions, and would find each module twice. */

@@ -6,8 +6,17 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { PortRange } from '../../../common/process/port-range.js'
 import type { ManifestRow } from '../../deploy/rows.js'
-import type { HostLaunch, HostProcess, InspectOptions, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
+import type {
+  CandidateCheck,
+  HostLaunch,
+  HostProcess,
+  InspectOptions,
+  ProcessEvents,
+  Processes,
+  ReleaseSource,
+} from '../ports.js'
 import { BundleCache } from './bundle-cache.js'
+import { expectNoSecrets } from './candidate-secrets.js'
 import { type Child, EXITED_NORMALLY } from './child-process.js'
 import type { DebugProxy } from './debug-proxy.js'
 import { type EnvironmentDeps, environmentOf } from './environment.js'
@@ -46,6 +55,7 @@ interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {
 
 interface Job {
   readonly source: ReleaseSource
+  readonly candidate?: CandidateCheck | undefined
   readonly logs: LogCollector
   readonly memoryMb: number
   /** Aborting it kills the process, and its reason becomes the reason of the exit. */
@@ -77,7 +87,7 @@ export class NodeProcesses implements Processes {
   async inspect(
     source: ReleaseSource,
     isWanted = () => true,
-    options: InspectOptions = { mayMigrate: true },
+    { candidate, ...options }: InspectOptions = { mayMigrate: true },
   ): Promise<ManifestRow> {
     const { loadMs } = this.#timeouts
     const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
@@ -88,6 +98,7 @@ export class NodeProcesses implements Processes {
     let cancelTimer = () => {}
     const job: Job = {
       source,
+      candidate,
       controller,
       logs: this.#collectorFor(source, 'check'),
       memoryMb: this.#deps.memoryMb,
@@ -201,8 +212,10 @@ export class NodeProcesses implements Processes {
 
   /** Runs a job's process, and resolves with the reason of its exit. Rejects if the release could not be prepared. */
   async #run(job: Job): Promise<string> {
-    const { source, logs, memoryMb, debugProxy, request, onMessage } = job
+    const { source, candidate, logs, memoryMb, debugProxy, request, onMessage } = job
     const { signal } = job.controller
+    const { secretsKey } = this.#deps
+    if (candidate !== undefined && secretsKey !== undefined) await expectNoSecrets(source, candidate, secretsKey)
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
     logs.setSecrets(secrets)

@@ -1,9 +1,9 @@
 import { constants, type Stats } from 'node:fs'
 import { appendFile, copyFile, link, lstat, mkdir, symlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
-import { inflateRawSync } from 'node:zlib'
-import { CHUNK_BYTES, corruptRelease, type FileIndex, hashChunk, type IndexedFile } from '../../deploy/file-index.js'
-import { batchesOf, type ChunkReader } from '../../deploy/release-data.js'
+import { downloadFiles } from '../../deploy/download.js'
+import { type FileIndex, type IndexedFile, isInPackage } from '../../deploy/file-index.js'
+import type { ChunkReader } from '../../deploy/release-data.js'
 
 /** Every file takes at least one block of the disk. */
 const BLOCK_BYTES = 4_096
@@ -13,13 +13,6 @@ interface VerifiedFile {
   readonly path: string
   readonly size: number
   readonly mtimeMs: number
-}
-
-/** One chunk of a file. An empty file has a single one, without a hash. */
-interface Piece {
-  readonly file: IndexedFile
-  readonly hash: string | undefined
-  readonly bytes: number
 }
 
 /** The files of one release on a runner's disk. */
@@ -91,20 +84,8 @@ export class ReleaseFolder {
   }
 
   async #download(files: readonly IndexedFile[], readChunks: ChunkReader): Promise<void> {
-    const pieces = files.flatMap((file): Piece[] =>
-      (file.bytes === 0 ? [undefined] : file.chunks).map((hash, at) => ({
-        file,
-        hash,
-        bytes: Math.min(CHUNK_BYTES, file.bytes - at * CHUNK_BYTES),
-      })),
-    )
     const started = new Set<IndexedFile>()
-    for (const batch of batchesOf(pieces, ({ bytes }) => bytes)) {
-      const hashes = [...new Set(batch.flatMap(({ hash }) => hash ?? []))]
-      const values = hashes.length === 0 ? [] : await readChunks(hashes)
-      const stored = new Map(hashes.map((hash, at) => [hash, values[at]!]))
-      const contents = new Map<IndexedFile, Uint8Array[]>()
-      for (const piece of batch) contents.set(piece.file, [...(contents.get(piece.file) ?? []), verify(piece, stored)])
+    for await (const contents of downloadFiles(files, readChunks)) {
       await forEach([...contents], async ([file, parts]) => {
         const options = { flag: started.has(file) ? 'a' : 'wx', mode: file.isExecutable ? 0o755 : 0o644 }
         started.add(file)
@@ -124,24 +105,9 @@ export class ReleaseFolder {
   }
 }
 
-function verify({ file, hash, bytes }: Piece, stored: ReadonlyMap<string, Uint8Array>): Uint8Array {
-  if (hash === undefined) return new Uint8Array()
-  try {
-    const content = inflateRawSync(stored.get(hash)!, { maxOutputLength: bytes })
-    if (content.length === bytes && hashChunk(content) === hash) return content
-  } catch {
-    // A chunk that cannot be decompressed is reported like any other that is wrong.
-  }
-  throw corruptRelease(`${file.path} does not match its checksum`)
-}
-
 /** Files with the same key are interchangeable. */
 function contentKey(file: IndexedFile): string {
   return [isInPackage(file), file.isExecutable, file.bytes, ...file.chunks].join()
-}
-
-function isInPackage({ path }: IndexedFile): boolean {
-  return /(^|\/)node_modules\//.test(path)
 }
 
 async function isUnchanged({ path, size, mtimeMs }: VerifiedFile): Promise<boolean> {

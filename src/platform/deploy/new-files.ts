@@ -1,0 +1,23 @@
+/** No rule can recognize every file that was left in a project by mistake, so a deploy says what it adds. */
+import { dirname } from 'node:path'
+import { type FileIndex, type IndexedFile, isInPackage } from './file-index.js'
+
+const CODE = /\.([cm]?[jt]s|[jt]sx|html|css|vue|svelte)$|(^|\/)(package|package-lock|tsconfig)\.json$/
+const FILES_SHOWN_PER_FOLDER = 10
+
+/** Names the project's files, other than code, that `before` lacks. A subfolder with many of them gets one entry. */
+export function describeNewFiles({ files, cwd }: FileIndex, before: readonly IndexedFile[]): string[] {
+  const known = new Set(before.map(({ path }) => path))
+  const byFolder = new Map<string, string[]>()
+  for (const file of files) {
+    const { path } = file
+    if (known.has(path) || isInPackage(file) || CODE.test(path)) continue
+    const siblings = byFolder.get(dirname(path)) ?? []
+    siblings.push(path)
+    byFolder.set(dirname(path), siblings)
+  }
+  return [...byFolder].flatMap(([folder, paths]) => {
+    const isListed = folder === '.' || folder === cwd || paths.length <= FILES_SHOWN_PER_FOLDER
+    return isListed ? paths : `${paths.length} files in ${folder}/`
+  })
+}
