@@ -71,8 +71,7 @@ describe('a deploy', () => {
 
 describe('even in a folder that the code names, a release lacks the output of', () => {
   beforeAll(async () => {
-    await fixture.cli('user-root', 'workflow start greet/1 --app shop')
-    expect(await fixture.cli('user-root', 'workflow result greet/1 --app shop')).toMatchObject({ exit: 0 })
+    expect(await fixture.cli('user-root', 'invoke greet --id 1 --app shop')).toMatchObject({ exit: 0 })
   })
 
   it.each([

@@ -86,7 +86,7 @@ describe('an encrypted location', () => {
     const secret = Buffer.from(readFileSync(key, 'utf8').trim().slice(-64), 'hex')
     const master = await subtle.importKey('raw', secret, 'HKDF', false, ['deriveBits'])
     const derive = (purpose: string) => {
-      const info = Buffer.from(`holdfast backup 1 ${purpose}`)
+      const info = Buffer.from(`holdfast-backup-1-${purpose}`)
       return subtle.deriveBits({ name: 'HKDF', hash: 'SHA-256', salt: Buffer.of(), info }, master, 256)
     }
     const contents = await subtle.importKey('raw', await derive('contents'), 'AES-GCM', false, ['decrypt'])

@@ -21,7 +21,7 @@ const OUTPUT_CONTENTS = [
   /^\{\s*"at": "[^"]+",\s*"missing": \{/,
   /^\{\s*"format": ?[^,]+,\s*"workflow":[\s\S]*"turns":/,
 ]
-/** How manifest.json begins in the folder that `holdfast export --app` writes. */
+/** How manifest.json begins in the export of an app. */
 const EXPORT_MANIFEST = /^\{\s*"app": "[^"]+",\s*"cluster": "[\da-f]{32}"/
 /** Keys of PEM (also inside JSON), PuTTY, age, AWS, Kubernetes and backups. A mere mention has no key after it. */
 const SECRET_CONTENTS = [

@@ -27,7 +27,7 @@ export class BackupKey {
 
   private constructor(secret: Buffer) {
     const derive = (purpose: string, bytes: number) =>
-      Buffer.from(hkdfSync('sha256', secret, '', `holdfast backup 1 ${purpose}`, bytes))
+      Buffer.from(hkdfSync('sha256', secret, '', `holdfast-backup-1-${purpose}`, bytes))
     this.id = derive('id', ID_BYTES).toString('hex')
     this.#contentsKey = derive('contents', KEY_BYTES)
     this.#namesKey = derive('names', KEY_BYTES)
