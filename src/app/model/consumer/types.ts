@@ -119,6 +119,12 @@ export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'>
    * rows.
    */
   readonly partition: number
+  /**
+   * When the app was last resumed after a restore from a backup or the recovery of a lost majority, in milliseconds since
+   * the Unix epoch, or 0 if it never was. Store it with a copy in another system. Once it differs, that copy may have
+   * commits that the source has lost, and must be rebuilt. docs/guides/export.md has an example.
+   */
+  readonly restoredAt: number
   /** Aborted on timeout, and when the partition moves to another host. */
   readonly signal: AbortSignal
   /** Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB. */

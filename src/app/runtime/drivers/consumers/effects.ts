@@ -123,6 +123,13 @@ async function callOnce(shard: Shard, commits: readonly EncodedCommit[], stop: A
   }
 }
 
+function restoreTimeOf(shard: Shard): number {
+  const { restoredAtMs } = shard.host.router.directory.pause
+  // A batch that was under way can be retried between a recovery and the resume.
+  if (restoredAtMs === Number.POSITIVE_INFINITY) return Math.floor(shard.nowMs())
+  return Math.max(0, restoredAtMs)
+}
+
 function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
   const { db, limits } = shard.host.ports
   const locate = (userKey: RowKey) => {
@@ -142,6 +149,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
   }
   return {
     partition: shard.key.number,
+    restoredAt: restoreTimeOf(shard),
     signal,
     put(key, value, ...extra: unknown[]) {
       expectNoExtraArguments('ctx.put', extra, 'it takes a key and one value, and no options')
