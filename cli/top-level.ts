@@ -64,7 +64,7 @@ export const TOP_LEVEL_COMMANDS: Readonly<Record<string, Record<string, TopLevel
       load: async () => (await import('./commands/import.js')).importCommand,
     },
     export: {
-      summary: 'write all keys and values as JSON Lines, in key order',
+      summary: 'write the data of an app, or all keys and values, as JSON Lines',
       load: async () => (await import('./commands/export.js')).exportCommand,
     },
   },

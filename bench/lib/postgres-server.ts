@@ -41,6 +41,9 @@ export interface PostgresServers {
   readonly pids: readonly number[]
   /** Opens a pool of connections to the primary. */
   connect(connections: number): postgres.Sql
+  /** Ends the primary without a checkpoint, so that its next start has to replay its WAL. */
+  crash(): Promise<void>
+  restart(): Promise<void>
 }
 
 /** Returns the directory of PostgreSQL's server programs, or undefined. Debian does not put it on the PATH. */
@@ -64,36 +67,47 @@ export async function startPostgres(
   if (owner !== null) await chown(cwd, owner.uid, owner.gid)
   const run = (program: (typeof PROGRAMS)[number], args: string[]) =>
     promisify(execFile)(join(programs, program), args, { cwd, ...owner })
-  const serve = (directory: string, port: number): number => {
+  const serve = (directory: string, port: number) => {
     const args = ['-D', directory, '-p', String(port), ...settings.flatMap((setting) => ['-c', setting])]
     const server = spawnServer([...wrapper, join(programs, 'postgres'), ...args], { cwd, ...owner })
     const exited = once(server, 'exit')
     // SIGKILL would leave the server's child processes and shared memory behind.
-    scope.defer(`PostgreSQL's ${directory}`, () => server.kill('SIGQUIT') && exited)
-    return server.pid!
+    const quit = async () => {
+      server.kill('SIGQUIT')
+      await exited
+    }
+    scope.defer(`PostgreSQL's ${directory}`, quit)
+    return { pid: server.pid!, quit }
   }
   const [port, ...standbyPorts] = (await freePorts(1 + standbys)) as [number, ...number[]]
   const connect = (max: number): postgres.Sql => {
-    const sql = postgres({ host: HOST, port, username: USER, database: 'postgres', max })
+    const sql = postgres({ host: HOST, port, username: USER, database: 'postgres', max, onnotice() {} })
     scope.defer('connections to PostgreSQL', () => sql.end({ timeout: 0 }))
     return sql
   }
 
   await run('initdb', ['-D', 'primary', '-U', USER, '--auth=trust', '--no-locale', '--encoding=UTF8'])
-  const primary = serve('primary', port)
+  let primary = serve('primary', port)
   const address = ['-h', HOST, '-p', String(port), '-U', USER]
-  await waitUntil('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
+  const waitForPrimary = () =>
+    waitUntil('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
+  await waitForPrimary()
   const url = `postgresql://${USER}@${HOST}:${port}/postgres`
-  const pids = [primary]
+  const pids = [primary.pid]
   for (const [index, standbyPort] of standbyPorts.entries()) {
     const directory = `standby-${index + 1}`
     await run('pg_basebackup', [...address, '-D', directory, '--write-recovery-conf', '--checkpoint=fast'])
-    pids.push(serve(directory, standbyPort))
+    pids.push(serve(directory, standbyPort).pid)
   }
   const sql = connect(1)
   await waitUntil("PostgreSQL's standbys are synchronous", START_TIMEOUT_MS, async () => {
     const rows = await sql`select 1 from pg_stat_replication where sync_state = 'quorum'`
     return rows.length === standbys ? rows : null
   })
-  return { url, pids, connect }
+  const restart = async () => {
+    primary = serve('primary', port)
+    pids[0] = primary.pid
+    await waitForPrimary()
+  }
+  return { url, pids, connect, crash: () => primary.quit(), restart }
 }

@@ -1,19 +1,21 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { appKeys } from '../../src/common/base/app-keys.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { kindOf } from '../data/row-kinds.js'
 import { formatRow, type StoredRow } from '../data/rows.js'
 import { type ClusterOptions, includeInternalOption, keyTypeOption } from '../input/arguments.js'
+import { LineWriter, type Sink } from '../output/line-writer.js'
 import { OutputFile } from '../output/output-file.js'
 
 const EXPORT_TIMEOUT_MS = 30_000
-/** Output is written in parts of about this size. */
-const FLUSH_CHARACTERS = 64 * 1024
 
 interface ExportOptions extends ClusterOptions {
+  readonly app?: string
+  readonly tables?: readonly string[]
   readonly includeInternal?: true
   readonly output?: string
   readonly keyType: 'raw' | 'tuple' | 'all'
@@ -22,6 +24,11 @@ interface ExportOptions extends ClusterOptions {
 export function exportCommand(context: Context): Command {
   return clusterCommand('export', {
     details: `
+With --app, it writes a folder for other tools to read, with the app's states, retained events and
+runs, and the rows of tables, all as of one moment. It needs neither a host nor the app's code.
+docs/guides/export.md describes the files. They cannot be imported.
+
+Without --app, it writes all keys in order, for "holdfast import".
 Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, and large
 integers are {"$bigint":"…"}. If JSON cannot represent a value exactly, the line has "bytes" in
 base64 instead of "value", so an import restores every byte.
@@ -32,45 +39,61 @@ Apps are left out, because only a backup can copy them.
 
 Different ranges are read at different times. For a consistent snapshot of the whole cluster, use
 "holdfast backup create".`,
-    examples: ['holdfast export > all.jsonl', 'holdfast export --key-type tuple -o users.jsonl'],
+    examples: [
+      'holdfast export --app shop -o ~/shop-export',
+      'holdfast export > all.jsonl',
+      'holdfast export --key-type tuple -o users.jsonl',
+    ],
     json: false,
     timeoutMs: EXPORT_TIMEOUT_MS,
   })
-    .option('-o, --output <file>', 'write to this file, which appears only once it is complete')
+    .addOption(new Option('--app <name>', 'write the data of this app').conflicts(['keyType', 'includeInternal']))
+    .option(
+      '--tables <names>',
+      "with --app: only these tables, separated by commas, or '' for none (default: all in the cluster)",
+      (text) => [...new Set(text.split(',').filter((name) => name !== ''))],
+    )
+    .option(
+      '-o, --output <path>',
+      'write to this file, or with --app to this new folder, which appears only once it is complete',
+    )
     .addOption(keyTypeOption().default('all'))
     .addOption(includeInternalOption())
     .action(async (options: ExportOptions) => {
       const started = performance.now()
-      const rows = await withCluster(context, options, async (db) => {
-        if (options.keyType !== 'raw' && !options.includeInternal && (await hasApps(db)))
-          context.terminal.note('the entities and runs of apps are left out; to copy them, use `holdfast backup`\n')
-        const write = (sink: Sink) => writeRows(db, options, sink)
-        return options.output === undefined
-          ? write(context.terminal)
-          : OutputFile.writeAtomically(options.output, write)
-      })
+      const { app } = options
+      const rows = await (app === undefined ? writeKeys(context, options) : writeApp(context, app, options))
       const seconds = (performance.now() - started) / 1000
       context.terminal.note(`${rows} rows in ${seconds.toFixed(1)} s\n`)
     })
 }
 
-interface Sink {
-  write(text: string): Promise<void>
+async function writeApp(context: Context, app: string, options: ExportOptions): Promise<number> {
+  const { output, tables } = options
+  if (output === undefined)
+    throw new HoldfastError('INVALID_ARGUMENT', '--app writes several files; name a new folder with --output')
+  // Only this form of the command needs the runtime of apps, which takes time to load.
+  const { exportToFolder } = await import('../export/folder.js')
+  return withCluster(context, options, (db) => exportToFolder(db, { app, tables }, output, context.terminal))
+}
+
+async function writeKeys(context: Context, options: ExportOptions): Promise<number> {
+  if (options.tables !== undefined) throw new HoldfastError('INVALID_ARGUMENT', '--tables needs --app')
+  return withCluster(context, options, async (db) => {
+    if (options.keyType !== 'raw' && !options.includeInternal && (await hasApps(db))) {
+      const advice = 'to read them, pass --app, and to copy them, use `holdfast backup`'
+      context.terminal.note(`the entities and runs of apps are left out; ${advice}\n`)
+    }
+    const write = (sink: Sink) => writeRows(db, options, sink)
+    return options.output === undefined ? write(context.terminal) : OutputFile.writeAtomically(options.output, write)
+  })
 }
 
 async function writeRows(db: Holdfast, options: ExportOptions, sink: Sink): Promise<number> {
-  let rows = 0
-  let buffer = ''
-  for await (const entry of rowsToExport(db, options)) {
-    buffer += `${formatRow(entry)}\n`
-    rows += 1
-    if (buffer.length >= FLUSH_CHARACTERS) {
-      await sink.write(buffer)
-      buffer = ''
-    }
-  }
-  if (buffer !== '') await sink.write(buffer)
-  return rows
+  const writer = new LineWriter(sink)
+  for await (const entry of rowsToExport(db, options)) await writer.write(formatRow(entry))
+  await writer.flush()
+  return writer.lines
 }
 
 /** A table's descriptor sorts after its rows, but an import needs it first. */

@@ -1,10 +1,12 @@
 import { randomUUID } from 'node:crypto'
-import { rmSync } from 'node:fs'
-import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { existsSync, rmSync } from 'node:fs'
+import { type FileHandle, mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { HoldfastError } from '../../src/common/base/errors.js'
 
 /** The permissions of a new file, before the umask is applied. */
 const NEW_FILE_MODE = 0o666
+const PRIVATE_FOLDER_MODE = 0o700
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 interface Paths {
@@ -20,23 +22,19 @@ export class OutputFile {
   readonly #file: FileHandle
   /** Null for a pipe or a device, which is written to directly. */
   readonly #paths: Paths | null
-  readonly #onSignal = (signal: NodeJS.Signals): void => {
-    if (this.#paths !== null) rmSync(this.#paths.temporary, { force: true })
-    this.#stopListening()
-    process.kill(process.pid, signal)
-  }
+  readonly #stopListening: () => void
 
   private constructor(file: FileHandle, paths: Paths | null) {
     this.#file = file
     this.#paths = paths
-    for (const signal of SIGNALS) process.on(signal, this.#onSignal)
+    this.#stopListening = paths === null ? () => {} : removeOnSignal(paths.temporary)
   }
 
   static async open(path: string): Promise<OutputFile> {
     const existing = await stat(path).catch(() => null)
     if (existing !== null && !existing.isFile()) return new OutputFile(await open(path, 'w'), null)
     const target = existing === null ? path : await realpath(path)
-    const temporary = `${target}.${randomUUID().slice(0, 8)}.part`
+    const temporary = temporaryNameOf(target)
     const file = new OutputFile(await open(temporary, 'wx', NEW_FILE_MODE), { temporary, target })
     if (existing !== null) await file.#file.chmod(existing.mode)
     return file
@@ -77,10 +75,48 @@ export class OutputFile {
     this.#stopListening()
     await this.#file.close()
   }
+}
 
-  #stopListening(): void {
-    for (const signal of SIGNALS) process.off(signal, this.#onSignal)
+/**
+ * Creates a folder that only its owner can read, or none if `write` fails. `write` gets a temporary folder, in which it
+ * must sync what it writes.
+ */
+export async function writeFolderAtomically<Result>(
+  path: string,
+  write: (temporary: string) => Promise<Result>,
+): Promise<Result> {
+  const target = resolve(path)
+  if (existsSync(target)) throw new HoldfastError('INVALID_ARGUMENT', `${path} exists already; name a new folder`)
+  const temporary = temporaryNameOf(target)
+  await mkdir(temporary, { mode: PRIVATE_FOLDER_MODE })
+  const stopListening = removeOnSignal(temporary)
+  try {
+    const result = await write(temporary)
+    await rename(temporary, target)
+    await syncFolder(dirname(target))
+    return result
+  } finally {
+    await rm(temporary, { recursive: true, force: true })
+    stopListening()
   }
+}
+
+function temporaryNameOf(target: string): string {
+  return `${target}.${randomUUID().slice(0, 8)}.part`
+}
+
+/** Removes a file or folder before a signal ends the process. Returns a function that cancels this. */
+function removeOnSignal(path: string): () => void {
+  const stopListening = () => {
+    for (const signal of SIGNALS) process.off(signal, onSignal)
+  }
+  const onSignal = (signal: NodeJS.Signals) => {
+    rmSync(path, { recursive: true, force: true })
+    stopListening()
+    process.kill(process.pid, signal)
+  }
+  for (const signal of SIGNALS) process.on(signal, onSignal)
+  return stopListening
 }
 
 /** Makes the rename durable: without it a power failure could leave the old file, or none. */

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { queryFolder, queryOfGuide } from '../cli/export/duckdb.js'
 import { root } from '../conventions/project.js'
 import { freeAddress } from '../server/support.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
@@ -450,6 +451,33 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       if (needsGrant) await grantAsAdvised(app)
       expect(await operator.run(deployCommand(app))).not.toContain('warning')
       await expectToWork(await openPage(app), operator)
+    })
+  })
+
+  describe("the shop's last day", () => {
+    const query = (sql: string) => queryFolder(machine.path('shop-export'), sql)
+    /** The confirmed orders of all but the erased user. */
+    const keptOrders = () => confirmedOrders().filter((address) => !zenobia.confirmed.has(address))
+
+    it('ends with an export that has each confirmed order, and no other', async () => {
+      await operator.run(guide('export', 'Exporting with Compose').block('holdfast export'))
+      const orders = await query(`select address from 'tables/orders.jsonl' where status = 'confirmed'`)
+      expect(orders.map(({ address }) => address).sort()).toEqual(keptOrders())
+    })
+
+    it('has the checkout of each order in that export, with its tracking numbers', async () => {
+      const runs = await query(`
+        select runs.input.address from 'runs/checkout.jsonl' as runs
+        join 'tables/orders.jsonl' as orders on orders.runId = runs.id and orders.trackingNumbers = runs.result`)
+      // The tenant that was erased by mistake got its rows and entities back, but not its run.
+      const expected = keptOrders().filter((address) => address !== acme.addressOf('cart-1'))
+      expect(runs.map(({ address }) => address).sort()).toEqual(expected)
+    })
+
+    it('has balances in that export that match the orders', async () => {
+      const rows = await query(queryOfGuide())
+      const granted = rows.map(({ customer, spent, credit }) => [customer, Number(spent) + Number(credit)])
+      expect(Object.fromEntries(granted)).toEqual({ ann: 10_000, acme: 10_000, bob: 10_010_000, cy: 10_010_000 })
     })
   })
 

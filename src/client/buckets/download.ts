@@ -1,12 +1,13 @@
+import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Entry } from '../data/entries.js'
-import type { SnapshotHandle } from '../transactions/types.js'
+import type { Snapshot, SnapshotHandle } from '../transactions/types.js'
 import type { CallOptions } from '../types.js'
-import type { BucketContext } from './context.js'
-import { type Head, type PartsHead, type RowSpan, spanOfRow } from './layout.js'
+import { BUCKET_SETTINGS, type BucketContext } from './context.js'
+import { type BucketLayout, type Head, type PartsHead, type RowSpan, spanOfRow } from './layout.js'
 import type { BucketInfo, BucketKey, BucketStream } from './types.js'
 
 export function infoOf(key: BucketKey, { value: head, version, expiresAt }: Entry<Head>): BucketInfo {
@@ -48,17 +49,34 @@ async function openInSnapshot(context: BucketContext, key: BucketKey, parts: Row
   }
 }
 
+/** Reads the bytes of a value as of a snapshot that covers its bucket, and leaves that snapshot open. */
+export async function readInSnapshot(
+  snapshot: Snapshot,
+  layout: BucketLayout,
+  key: BucketKey,
+): Promise<Uint8Array | undefined> {
+  const head = await snapshot.getEntry<Head>(layout.head(key))
+  if (head === undefined) return undefined
+  const borrowed: PartSource = { getMany: (keys, options) => snapshot.getMany(keys, options), close: async () => {} }
+  const parts: Uint8Array[] = []
+  for await (const part of new Download({ layout, settings: BUCKET_SETTINGS }, key, head, borrowed)) parts.push(part)
+  return Buffer.concat(parts)
+}
+
+type DownloadContext = Pick<BucketContext, 'layout' | 'settings'>
+type PartSource = Pick<SnapshotHandle, 'getMany' | 'close'>
+
 class Download implements BucketStream {
   declare readonly key: BucketKey
   declare readonly size: number
   declare readonly version: number
   declare readonly codec: Codec
-  readonly #context: BucketContext
+  readonly #context: DownloadContext
   readonly #head: Head
-  readonly #snapshot: SnapshotHandle | null
+  readonly #snapshot: PartSource | null
   #isUsed = false
 
-  constructor(context: BucketContext, key: BucketKey, head: Entry<Head>, snapshot: SnapshotHandle | null) {
+  constructor(context: DownloadContext, key: BucketKey, head: Entry<Head>, snapshot: PartSource | null) {
     Object.assign(this, infoOf(key, head))
     this.#context = context
     this.#head = head.value

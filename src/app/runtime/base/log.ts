@@ -123,7 +123,10 @@ export function entityExists(tail: LogTail | null): boolean {
 }
 
 /** Like `readTail`, for rows in the order of their keys, from the store or from a backup. */
-export async function tailOfRows(entity: EntityKey, rows: AsyncIterable<LogRow>): Promise<StoredEntity> {
+export async function tailOfRows(
+  entity: EntityKey,
+  rows: AsyncIterable<LogRow> | Iterable<LogRow>,
+): Promise<StoredEntity> {
   const commits: Commit[] = []
   let suspension: StoredEntity['suspension'] = null
   let revision = 0

@@ -6,7 +6,7 @@
  * outcome is *spilled* if its turn lacks the value or the full error, because that is stored elsewhere.
  */
 
-import type { Holdfast } from '../../../client/types.js'
+import type { Reader } from '../../../client/transactions/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { entityName } from '../../model/entity/rows.js'
 import type { StepError } from '../../model/workflow/api/types.js'
@@ -34,13 +34,13 @@ interface EntrySpan {
  *
  * @throws HoldfastError `DATA_LOSS` if a row is missing.
  */
-export async function readEntries(db: Holdfast, journal: JournalId, span: EntrySpan): Promise<JournalEntry[]> {
+export async function readEntries(db: Reader, journal: JournalId, span: EntrySpan): Promise<JournalEntry[]> {
   return withSpilledValues(db, journal, await readStoredEntries(db, journal, span))
 }
 
 /** Like `readEntries`, but leaves out the spilled values. */
 export async function readStoredEntries(
-  db: Holdfast,
+  db: Reader,
   journal: JournalId,
   { from, to }: EntrySpan,
 ): Promise<JournalEntry[]> {
@@ -57,7 +57,7 @@ export async function readStoredEntries(
 
 /** Returns the entries with their spilled values and errors filled in. */
 export async function withSpilledValues(
-  db: Holdfast,
+  db: Reader,
   journal: JournalId,
   entries: readonly JournalEntry[],
 ): Promise<JournalEntry[]> {
@@ -76,7 +76,7 @@ export async function withSpilledValues(
 }
 
 /** Reads the value or the error of an outcome that is spilled. */
-export async function withValue(db: Holdfast, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
+export async function withValue(db: Reader, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
   const { isSpilled, ...rest } = (await readFirstDelivery(db, journal, { outcome })).outcome!
   if (!isSpilled) return rest
   if (rest.error !== undefined) {
@@ -95,7 +95,7 @@ type Delivery = Pick<StoredTurn, 'outcome' | 'shown'>
  * Returns the turn that first delivered an outcome. If a restart delivers an outcome again, the new turn has only the
  * index (`entry`) of the withdrawn turn, which after several restarts may point further back in its turn.
  */
-async function readFirstDelivery(db: Holdfast, journal: JournalId, delivery: Delivery): Promise<Delivery> {
+async function readFirstDelivery(db: Reader, journal: JournalId, delivery: Delivery): Promise<Delivery> {
   const index = delivery.outcome?.entry
   if (index === undefined) return delivery
   const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, index + 1) }

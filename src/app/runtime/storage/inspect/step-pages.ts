@@ -6,7 +6,7 @@
  * turns by appending an entry. If it keeps the outcome of such a turn, the step returns to the state, and its
  * `outcomeEntry` is the index of that turn. Steps are numbered in the order in which the function asked for them.
  */
-import type { Holdfast } from '../../../../client/types.js'
+import type { Reader } from '../../../../client/transactions/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import type { GraphNode, RunGraph } from '../../../model/workflow/api/types.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/rows/journal.js'
@@ -25,15 +25,28 @@ export interface StepPage {
   readonly total: number
 }
 
-/**
- * Returns the page that ends at the position `end`, by default the last page. `graph` must have been built from `run`
- * without the journal, so that its nodes are in the order of `nodesOf(run)`.
- */
-export async function readStepPage(
-  db: Holdfast,
-  { key, run, graph }: { key: EntityKey; run: RunState; graph: RunGraph },
-  end = Number.POSITIVE_INFINITY,
-): Promise<StepPage> {
+/** `graph` must have been built from `run` without the journal, so that its nodes are in the order of `nodesOf(run)`. */
+export interface LoadedRun {
+  readonly key: EntityKey
+  readonly run: RunState
+  readonly graph: RunGraph
+}
+
+/** The steps of a run, whose results are read only on demand. */
+interface StepList {
+  readonly total: number
+  read(positions: Pick<StepPage, 'from' | 'to'>): Promise<readonly GraphNode[]>
+}
+
+/** Returns the page that ends at the position `end`, by default the last page. */
+export async function readStepPage(db: Reader, loaded: LoadedRun, end = Number.POSITIVE_INFINITY): Promise<StepPage> {
+  const list = await openStepList(db, loaded)
+  const to = Math.min(end, list.total)
+  const from = Math.max(0, to - PAGE_STEPS)
+  return { steps: await list.read({ from, to }), from, to, total: list.total }
+}
+
+export async function openStepList(db: Reader, { key, run, graph }: LoadedRun): Promise<StepList> {
   const journal = journalIdOf(key, run)
   // The whole journal is needed, because any later entry can withdraw a turn.
   const turns = turnsByStep(run, await readStoredEntries(db, journal, { from: 0, to: run.function!.entries }))
@@ -41,21 +54,22 @@ export async function readStepPage(
   // This node stands for the function itself, and is not one of its steps.
   inState.delete(FUNCTION_NODE)
   const numbers = [...new Set([...turns.keys(), ...inState.keys()])].sort((a, b) => a - b)
-  const to = Math.min(end, numbers.length)
-  const from = Math.max(0, to - PAGE_STEPS)
-  const shownNumbers = numbers.slice(from, to)
 
-  const steps = new Map(inState)
-  const shownTurns = shownNumbers.flatMap((number) => turns.get(number) ?? [])
-  // Large values are stored in rows of their own (spilled), and are read only for the steps on this page.
-  for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
-    const { node: number, step: name, value } = outcome!
-    // The state's description of a step is preferred, unless the step only points to its turn in the journal.
-    const isDescribedByState = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
-    const step = isDescribedByState ? inState.get(number)! : shownStepOf(name, shown!)
-    steps.set(number, value === undefined ? step : { ...step, value })
+  const read: StepList['read'] = async ({ from, to }) => {
+    const shownNumbers = numbers.slice(from, to)
+    const steps = new Map(inState)
+    const shownTurns = shownNumbers.flatMap((number) => turns.get(number) ?? [])
+    // Large values are stored in rows of their own (spilled), and are read only for the steps on this page.
+    for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
+      const { node: number, step: name, value } = outcome!
+      // The state's description of a step is preferred, unless the step only points to its turn in the journal.
+      const isDescribedByState = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
+      const step = isDescribedByState ? inState.get(number)! : shownStepOf(name, shown!)
+      steps.set(number, value === undefined ? step : { ...step, value })
+    }
+    return shownNumbers.map((number) => steps.get(number)!)
   }
-  return { steps: shownNumbers.map((number) => steps.get(number)!), from, to, total: numbers.length }
+  return { total: numbers.length, read }
 }
 
 /** Maps each step's number to the turn that has its outcome. After a restart, that can be a withdrawn turn. */

@@ -7,7 +7,10 @@
  * reference cannot reveal another run's data.
  */
 import { Buffer } from 'node:buffer'
+import { readInSnapshot } from '../../../../client/buckets/download.js'
+import { BucketLayout } from '../../../../client/buckets/layout.js'
 import type { Bucket } from '../../../../client/buckets/types.js'
+import type { Snapshot } from '../../../../client/transactions/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { keys } from '../../../model/entity/rows.js'
@@ -62,10 +65,13 @@ export function encodedArray(items: readonly Uint8Array[]): Uint8Array {
 export class ValueStorage {
   readonly #db: Holdfast
   readonly #app: string
+  readonly #snapshot: Snapshot | undefined
 
-  constructor(db: Holdfast, app: string) {
+  /** With `snapshot`, values are loaded as of its version. */
+  constructor(db: Holdfast, app: string, snapshot?: Snapshot) {
     this.#db = db
     this.#app = app
+    this.#snapshot = snapshot
   }
 
   /**
@@ -128,15 +134,19 @@ export class ValueStorage {
   }
 
   async #read(key: ValueKey, scope: ValueKey, bytesMax: number): Promise<Uint8Array> {
-    const [workflow, ...rest] = key
     const root = `${scope[0]}/${scope[1]}`
     if (!isUnderSameRoot(key, scope))
       throw new HoldfastError(
         'NOT_FOUND',
         `${root} was given a reference to a large value of another run; pass the value itself`,
       )
-    const bytes = await this.bucketOf(workflow as string).get<Uint8Array>(rest, CALL)
+    const bytes = await this.#get(key)
     if (bytes !== undefined && bytes.length <= bytesMax) return bytes
     throw new HoldfastError('NOT_FOUND', `a large value is gone; such values are kept only as long as the run ${root}`)
+  }
+
+  #get([workflow, ...key]: ValueKey): Promise<Uint8Array | undefined> {
+    if (this.#snapshot === undefined) return this.bucketOf(workflow as string).get<Uint8Array>(key, CALL)
+    return readInSnapshot(this.#snapshot, new BucketLayout(keys.largeValues(this.#app, workflow as string)), key)
   }
 }

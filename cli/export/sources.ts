@@ -1,0 +1,111 @@
+/** Finds what an export of an app consists of. Everything is read from one snapshot (decision 0240). */
+import { expectName } from '../../src/app/model/entity/definition.js'
+import {
+  type EntityCategory,
+  type EntityTypeRow,
+  elementsInIndex,
+  keys,
+  parseRegistryKey,
+  type ShardKey,
+} from '../../src/app/model/entity/rows.js'
+import type { IncarnationRow } from '../../src/app/runtime/routing/incarnation.js'
+import { keyGroupsUnder } from '../../src/app/runtime/storage/app-deletion.js'
+import { shardsOf } from '../../src/app/runtime/storage/inspect/lists.js'
+import { ValueStorage } from '../../src/app/runtime/storage/values/storage.js'
+import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
+import type { Holdfast } from '../../src/client/index.js'
+import type { Tuple } from '../../src/client/tables/layout.js'
+import type { Snapshot, SnapshotHandle } from '../../src/client/transactions/types.js'
+import { APP_KEY_TAG } from '../../src/common/base/app-keys.js'
+import { notFound } from '../../src/common/base/arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { selectApps } from '../admin/apps.js'
+import { entityLines } from './entities.js'
+import { RunExporter } from './runs.js'
+import type { ExportLine, ExportSelection, ExportSource, Section } from './types.js'
+
+interface CategoryExport {
+  readonly sections: readonly Section[]
+  readonly read: (shard: ShardKey) => AsyncIterable<ExportLine>
+}
+
+/** Until it is closed, the snapshot holds back garbage collection in all its ranges, also in those that are read last. */
+export async function openExport(db: Holdfast, { app, tables }: ExportSelection): Promise<SnapshotHandle> {
+  const tableSpans = tables?.map((name) => ({ prefix: [TABLE_KEY_TAG, name] })) ?? [{ prefix: [TABLE_KEY_TAG] }]
+  try {
+    await selectApps(db, app)
+    return await db.openSnapshot([keyGroupsUnder([APP_KEY_TAG, app]), ...tableSpans])
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'PERMISSION_DENIED') throw error
+    const advice = `An export needs inspect:${app}/*, and reads all tables unless you choose some with --tables`
+    throw new HoldfastError('PERMISSION_DENIED', `${error.message}. ${advice}`, { cause: error })
+  }
+}
+
+export async function findSources(
+  db: Holdfast,
+  snapshot: Snapshot,
+  { app, tables }: ExportSelection,
+): Promise<ExportSource[]> {
+  if ((await snapshot.get<IncarnationRow>(keys.incarnation(app)))?.isDeleting)
+    throw new HoldfastError('FAILED_PRECONDITION', `the app ${app} is partly deleted; export it from a restored backup`)
+  const sources = await appSources(db, snapshot, app)
+  for (const name of tables ?? (await tableNames(snapshot))) {
+    if ((await snapshot.getEntry([TABLE_KEY_TAG, name, 'schema'])) === undefined)
+      throw notFound('the table', name, 'one that its migrate() has created; choose tables with --tables')
+    sources.push({ name, sections: ['tables'], shards: [tableLines(snapshot, name)] })
+  }
+  // These names become paths, and come from rows that an app's code can write.
+  for (const { name } of sources) expectName('the stored name of a type or table', name)
+  return sources
+}
+
+async function appSources(db: Holdfast, snapshot: Snapshot, app: string): Promise<ExportSource[]> {
+  const runs = new RunExporter(snapshot, new ValueStorage(db, app, snapshot))
+  const categories: Record<EntityCategory, CategoryExport | null> = {
+    entity: { sections: ['states', 'events'], read: (shard) => entityLines(snapshot, shard) },
+    workflow: { sections: ['runs', 'steps'], read: (shard) => runs.lines(shard) },
+    consumer: { sections: ['consumers'], read: (shard) => consumerLines(snapshot, shard) },
+    scheduler: null,
+    limiter: null,
+  }
+  const sources: ExportSource[] = []
+  for await (const { key, value } of snapshot.scan<EntityTypeRow>({ prefix: keys.entityTypes(app) })) {
+    const category = categories[value.category]
+    if (category === null) continue
+    const { name } = parseRegistryKey(key)
+    const shards = shardsOf({ app, type: name, shards: value.shards })
+    sources.push({ name, sections: category.sections, shards: shards.map(category.read) })
+  }
+  return sources
+}
+
+/** Reads one key of each table, from the last table to the first. */
+async function tableNames(snapshot: Snapshot): Promise<string[]> {
+  const names: string[] = []
+  // A nested tuple sorts after all names.
+  let end: Tuple = [TABLE_KEY_TAG, []]
+  for (;;) {
+    const { entries } = await snapshot.scanPage({
+      start: [TABLE_KEY_TAG, ''],
+      end,
+      reverse: true,
+      keysOnly: true,
+      limit: 1,
+    })
+    const [last] = entries
+    if (last === undefined) return names.reverse()
+    const [, name] = last.key as [string, string]
+    names.push(name)
+    end = [TABLE_KEY_TAG, name]
+  }
+}
+
+async function* tableLines(snapshot: Snapshot, name: string): AsyncGenerator<ExportLine> {
+  for await (const { value } of snapshot.scan({ prefix: [TABLE_KEY_TAG, name, 'row'] })) yield ['tables', value]
+}
+
+async function* consumerLines(snapshot: Snapshot, shard: ShardKey): AsyncGenerator<ExportLine> {
+  for await (const { key, value } of snapshot.scan({ prefix: keys.index(shard, 'rows') }))
+    yield ['consumers', { partition: shard.number, key: elementsInIndex(key), value }]
+}
