@@ -29,6 +29,7 @@ prepare_machine() {
   python_with_grpc >/dev/null || missing+=(python3 python3-grpcio)
   command -v protoc >/dev/null || missing+=(protobuf-compiler)
   command -v grpc_python_plugin >/dev/null || missing+=(protobuf-compiler-grpc)
+  command -v jq >/dev/null || missing+=(jq)
   command -v gcc >/dev/null || missing+=(gcc libc6-dev)
   command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
   command -v fsfreeze >/dev/null || missing+=(util-linux)

@@ -93,7 +93,8 @@ hands its apps and connections over to other runners. If it is killed, its hosts
 }
 
 async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerFlags, stop: AbortSignal) {
-  const logger = processLogger('info')
+  // Apps keep the output busy, so a synchronous write could land in the middle of one of their lines.
+  const logger = processLogger('info', { writesErrorsAtOnce: false })
   const db = await connect({ endpoints: endpointsOf(flags, env), timeout: flags.timeout, ...credentialsOf(flags, env) })
   try {
     const memoryMb = flags.memory === undefined ? defaultMemoryMb() : Math.floor(flags.memory / MIB)

@@ -1,4 +1,5 @@
 /** The serverless half of `holdfast dev`: a runner, and an app that is deployed whenever it is saved. */
+
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,7 +9,7 @@ import { coalesced } from '../../src/app/runtime/base/timing.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { deployKeys } from '../../src/common/base/app-keys.js'
-import { followLogs } from '../../src/platform/deploy/logs.js'
+import { APP_OUTPUT, followLogs } from '../../src/platform/deploy/logs.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
 import type { AppSpec } from '../../src/platform/deploy/rows.js'
 import { generateSecretsKey, SecretsKey } from '../../src/platform/deploy/secrets.js'
@@ -70,6 +71,8 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),
     logger: {
       log(level, message) {
+        // `follow` prints the app's lines from the store.
+        if (message === APP_OUTPUT) return
         if (level === 'warn' || level === 'error') log(`runner: ${message}`)
       },
     },

@@ -49,6 +49,11 @@ export class LogOutput {
     if (this.#enqueue(line)) this.#writeNext()
   }
 
+  /** Like `write`, but leaves half of the memory to other lines. */
+  writeLowPriority(line: string): void {
+    if (this.#enqueue(line, WAITING_BYTES_MAX / 2)) this.#writeNext()
+  }
+
   /** Writes the line synchronously, unless the pipe is full. */
   writeNow(line: string): void {
     if (this.#enqueue(line)) this.flush()
@@ -67,9 +72,9 @@ export class LogOutput {
     }
   }
 
-  #enqueue(line: string): boolean {
+  #enqueue(line: string, bytesMax = WAITING_BYTES_MAX): boolean {
     const bytes = Buffer.from(line)
-    if (this.#bytes + bytes.length > WAITING_BYTES_MAX) {
+    if (this.#bytes + bytes.length > bytesMax) {
       this.#drop(bytes, 'standard output is not being read')
       return false
     }

@@ -45,6 +45,14 @@ describe('the log on standard output', () => {
     expect(output.text).toBe('one\ntwö\nthree\n')
   })
 
+  it('keeps room for its own lines during a flood of low priority', () => {
+    const { output, reported, log } = createLog()
+    for (let count = 0; count < 5_000; count++) log.writeLowPriority(`${'x'.repeat(1_023)}\n`)
+    log.write('audit\n')
+    output.settle()
+    expect([output.text.slice(-6), reported[0]?.lines]).toEqual(['audit\n', 5_000 - 2_048])
+  })
+
   it('drops lines while the disk is full, and reports how many afterwards', () => {
     const { output, reported, log } = createLog('ENOSPC', 'ENOSPC')
     log.write('one\n')

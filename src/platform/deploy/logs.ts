@@ -16,6 +16,12 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { LogLevel } from '../../common/base/ports.js'
 import { isLogBatch } from './row-shapes.js'
 
+/**
+ * The message of each line that a runner prints for an app. The app's own words go in the field `text`, so that they
+ * cannot pass for a message of the runner (decision 0245).
+ */
+export const APP_OUTPUT = 'app'
+
 export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
 /** Trimming frees a little more than necessary, so that not every later write needs it again. */
 const TRIM_TARGET_RATIO = 0.95

@@ -11,7 +11,9 @@ afterEach(() => void vi.useRealTimers())
 function setUp(beforeStore = async () => {}) {
   const lines: LogLine[] = []
   const store = (batch: readonly LogLine[]) => beforeStore().then(() => void lines.push(...batch))
-  const logs = new LogCollector({ clock: realClock, source: { host: 'host-1', release: 1 }, store })
+  const printed: Record<string, unknown>[] = []
+  const print = (_: string, fields: Record<string, unknown>) => void printed.push(fields)
+  const logs = new LogCollector({ clock: realClock, source: { host: 'host-1', release: 1 }, store, print })
   const flood = async (seconds: number) => {
     for (let tick = 0; tick < seconds * 10; tick++) {
       logs.write('stdout', 'flood\n'.repeat(1_000))
@@ -22,7 +24,7 @@ function setUp(beforeStore = async () => {}) {
   const dropped = () =>
     lines.reduce((sum, { text }) => sum + Number(/^(\d+) lines were dropped/.exec(text)?.[1] ?? 0), 0)
   const keptKiB = () => (floodLines().length * sizeOfLine(floodLines()[0]!)) / 1024
-  return { logs, lines, flood, keptKiB, accounted: () => floodLines().length + dropped() }
+  return { logs, lines, printed, flood, keptKiB, accounted: () => floodLines().length + dropped() }
 }
 
 it('separates records from plain output however it is chunked, and masks secrets', async () => {
@@ -89,4 +91,18 @@ it('buffers a bounded amount while the store is unavailable, and counts a lost b
   await Promise.all([logs.close(), vi.runAllTimersAsync()])
   expect(keptKiB()).toBeCloseTo(512, 0)
   expect(accounted()).toBe(200_000)
+})
+
+it('goes on printing 64 KiB per second while the store is unavailable', async () => {
+  const { flood, printed } = setUp(() => new Promise(() => {}))
+  await flood(20)
+  expect((printed.length * sizeOfLine({ text: 'flood' } as LogLine)) / 1024 / 64).toBeCloseTo(21, 0)
+})
+
+it('masks and shortens the labels of a printed line', () => {
+  const { logs, printed } = setUp()
+  logs.setSecrets(['hidden'])
+  const record = { level: 'info', text: 'hello', run: 'job/hidden', task: 'x'.repeat(50_000) }
+  logs.write('stdout', `${RECORD_SEPARATOR}${JSON.stringify(record)}\n`)
+  expect(printed).toMatchObject([{ run: 'job/[secret]', task: `${'x'.repeat(1_024)}…` }])
 })

@@ -28,7 +28,7 @@ export function evaluateQuery(entity: CalledEntity, state: EntityState, call: Vi
     if (state.frozen !== null) return encodeReply(state.frozen.evaluate(run), limits)
     return readThroughProxies(state, run, limits)
   } catch (error) {
-    return encode(outcomeOfError(entity, { kind: 'view', name: call.view }, error).outcome)
+    return encode(reportError(entity, call, error))
   }
 }
 
@@ -44,8 +44,14 @@ export function evaluateWatch(entity: CalledEntity, state: EntityState, call: Vi
     expectEntity(entity)
     return { reply: state.startFrozenCopy().evaluate((value) => callView(view, value, call), previous) }
   } catch (error) {
-    return outcomeOfError(entity, { kind: 'view', name: call.view }, error).outcome
+    return reportError(entity, call, error)
   }
+}
+
+function reportError(entity: CalledEntity, call: ViewCall, error: unknown): Outcome {
+  const { outcome, failure } = outcomeOfError(entity, { kind: 'view', name: call.view }, error)
+  if (failure !== null) call.onFailure?.(failure)
+  return outcome
 }
 
 function readThroughProxies(state: EntityState, run: (value: unknown) => unknown, limits: AppLimits): Uint8Array {

@@ -29,6 +29,8 @@ export type TimeLimit = (call: () => unknown) => unknown
 export interface ViewCall extends ViewInvocation {
   /** Set for a view that has blocked a host. */
   readonly timeLimit?: TimeLimit | undefined
+  /** Gets the error of a durable view that has failed. Unlike the outcome, it has the stack trace. */
+  readonly onFailure?: (error: HoldfastError) => void
 }
 
 /** Validates the option `views` or `live.views`, which `option` names. */

@@ -9,8 +9,12 @@ import {
   type ViewInvocation,
 } from '../../model/entity/view.js'
 import type { Invocation } from '../base/ports.js'
+import { logHandlerError } from './log-messages.js'
 import { quarantineError } from './quarantine.js'
 import type { ShardServices } from './services.js'
+
+/** A watched view that fails is tried again every second, for each of its arguments, which would flood the log. */
+const VIEW_LOG_INTERVAL_MS = 60_000
 
 /** The invocations of an entity that have blocked a host, and that are therefore not run again. */
 export interface Quarantine {
@@ -35,6 +39,7 @@ export class HandlerGuard {
   /** Every load of the entity sets this. */
   quarantine: Quarantine | null = null
   readonly #entity: GuardedEntity
+  #nextViewLogMs = 0
 
   constructor(entity: GuardedEntity) {
     this.#entity = entity
@@ -68,7 +73,17 @@ export class HandlerGuard {
     const invocation = { handler, input, timeLimit }
     const error = this.quarantineErrorOf(invocation)
     if (error !== null) return { failed: error.code, message: error.message }
-    return this.run(() => evaluate({ ...request, timeLimit }), invocation)
+    const onFailure = (failure: HoldfastError) => this.maybeLogViewFailure(failure)
+    return this.run(() => evaluate({ ...request, timeLimit, onFailure }), invocation)
+  }
+
+  /** Logs the failure of a view, unless its caller is at fault, or this entity has logged one recently. */
+  maybeLogViewFailure(failure: HoldfastError): void {
+    const { host, definition } = this.#entity.shard
+    const nowMs = host.ports.clock.monotonicMs()
+    if (!definition.isUserCode || failure.code !== 'COMMAND_FAILED' || nowMs < this.#nextViewLogMs) return
+    this.#nextViewLogMs = nowMs + VIEW_LOG_INTERVAL_MS
+    logHandlerError(host.ports.logger, failure)
   }
 
   /** Returns the error with which a quarantined invocation fails, or null if it may run. */

@@ -17,6 +17,8 @@ const PENDING_BYTES_MAX = 512 * 1024
 const RAW_LENGTH_MAX = 16 * TEXT_LENGTH_MAX
 /** Masking shorter strings would garble the log, and show by their context what they are. */
 const MASKED_LENGTH_MIN = 4
+/** Limits each field of a printed line, other than its text. */
+const FIELD_LENGTH_MAX = 1_024
 const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error'] satisfies LogLevel[]
 
 type StreamName = 'stdout' | 'stderr'
@@ -26,9 +28,11 @@ interface LogCollectorDeps {
   readonly source: Pick<LogLine, 'host' | 'release'>
   /** Stores a batch. Calls never overlap. */
   store(lines: readonly LogLine[]): Promise<void>
+  /** Writes a line to the runner's own output, whether or not the store is available. */
+  print(level: LogLevel, fields: Record<string, unknown>): void
 }
 
-/** Turns the output of one process into stored batches of lines. What it cannot keep, it drops and counts. */
+/** Prints the output of one process, and stores it in batches of lines. What it cannot keep, it drops and counts. */
 export class LogCollector {
   readonly #deps: LogCollectorDeps
   readonly #partial: Record<StreamName, string> = { stdout: '', stderr: '' }
@@ -63,6 +67,13 @@ export class LogCollector {
     return maskSecrets(text, this.#secrets)
   }
 
+  /** Masks and shortens the fields that the process has supplied for a line of the runner's output. */
+  maskFields(fields: object): Record<string, unknown> {
+    const printable = (value: unknown) =>
+      typeof value === 'string' ? this.#maskAndCut(value, FIELD_LENGTH_MAX) : value
+    return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, printable(value)]))
+  }
+
   write(stream: StreamName, chunk: string): void {
     this.#budget.refill(this.#deps.clock.monotonicMs())
     const lines = (this.#partial[stream] + chunk).split('\n')
@@ -88,7 +99,7 @@ export class LogCollector {
     if (line === '') return
     const reserve = stream === 'stderr' ? STDERR_RESERVE_BYTES : 0
     if (line.startsWith(DROPPED_PREFIX)) this.#dropped += Number(line.slice(DROPPED_PREFIX.length)) || 0
-    else if (this.#budget.tokens + reserve <= 0 || this.#pendingBytes > PENDING_BYTES_MAX) this.#dropped++
+    else if (this.#budget.tokens + reserve <= 0) this.#dropped++
     else this.#parseLine(stream, line)
   }
 
@@ -96,19 +107,36 @@ export class LogCollector {
     const start = line.indexOf(RECORD_SEPARATOR)
     const record = start < 0 ? null : parseRecord(line.slice(start + 1))
     const plain = record === null ? line : line.slice(0, start)
-    if (plain !== '') this.#add({ level: stream === 'stderr' ? 'error' : 'info', text: plain })
-    if (record !== null) this.#add(record)
+    if (plain !== '') this.#addOutput({ level: stream === 'stderr' ? 'error' : 'info', text: plain })
+    if (record !== null) this.#addOutput(record)
+  }
+
+  /** A line that finds the buffer full is still printed, because an outage of the store is when it is needed most. */
+  #addOutput(record: OutputRecord): void {
+    if (this.#pendingBytes <= PENDING_BYTES_MAX) return this.#add(record)
+    this.#print(record)
+    this.#dropped++
   }
 
   #add(record: OutputRecord): void {
-    const masked = this.mask(record.text)
-    const text = masked.length > TEXT_LENGTH_MAX ? `${masked.slice(0, TEXT_LENGTH_MAX)}…` : masked
-    const time = Math.floor(this.#deps.clock.wallMs())
-    const line = { time, ...this.#deps.source, ...record, text: text.toWellFormed() }
-    const bytes = sizeOfLine(line)
+    const line = this.#print(record)
     this.#pending.push(line)
-    this.#pendingBytes += bytes
-    this.#budget.take(bytes)
+    this.#pendingBytes += sizeOfLine(line)
+  }
+
+  /** Prints a record, counts it toward the rate limit, and returns the line to store. */
+  #print({ level, text: rawText, ...labels }: OutputRecord): LogLine {
+    const { clock, source, print } = this.#deps
+    const text = this.#maskAndCut(rawText, TEXT_LENGTH_MAX)
+    print(level, { ...source, ...this.maskFields(labels), text })
+    const line = { time: Math.floor(clock.wallMs()), ...source, level, text, ...labels }
+    this.#budget.take(sizeOfLine(line))
+    return line
+  }
+
+  #maskAndCut(text: string, lengthMax: number): string {
+    const masked = this.mask(text)
+    return (masked.length > lengthMax ? `${masked.slice(0, lengthMax)}…` : masked).toWellFormed()
   }
 
   #flushSoon(): void {

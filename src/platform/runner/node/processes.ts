@@ -5,6 +5,7 @@ import { AUDIT } from '../../../common/access/audit.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { PortRange } from '../../../common/process/port-range.js'
+import { APP_OUTPUT } from '../../deploy/logs.js'
 import type { ManifestRow } from '../../deploy/rows.js'
 import type {
   CandidateCheck,
@@ -146,7 +147,7 @@ export class NodeProcesses implements Processes {
   }
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
-    const { listen, advertise = listen, hostPorts, insecure, logger, hasMetrics = false } = this.#deps
+    const { listen, advertise = listen, hostPorts, insecure, hasMetrics = false } = this.#deps
     const { app, id, generation, tasks, graceMs, requestGraceMs = graceMs, memoryMb } = launch
     const name = `host-${launch.id}`
     const network = { listen, advertise, hostPorts, insecure }
@@ -168,7 +169,7 @@ export class NodeProcesses implements Processes {
         // A host may also stop by itself, after reading its plan.
         if (message.kind === 'load') isStopping ||= message.load.isDraining
         if (message.kind === 'load') events.onLoad(message.load)
-        else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })
+        else if (message.kind === 'audit') this.#audit(job, name, message.fields)
         else if (message.kind === 'ready' && readyChild === undefined) {
           readyChild = child
           this.#readyHosts.add(child)
@@ -249,9 +250,20 @@ export class NodeProcesses implements Processes {
     this.#jobs.set(job, exited.then(lastLine, () => undefined).then(finish))
   }
 
+  /** The app's code shares the host's process, so a record must not be able to pass for that of a node or another app. */
+  #audit({ source, logs }: Job, host: string, fields: object): void {
+    const { level, time, msg, node, ...reported } = logs.maskFields({ ...fields })
+    this.#deps.logger.log('info', AUDIT, { ...reported, app: source.app, host })
+  }
+
   #collectorFor({ app, release }: ReleaseSource, host: string): LogCollector {
-    const { clock, logs } = this.#deps
-    return new LogCollector({ clock, source: { host, release }, store: (lines) => logs.append(app, lines) })
+    const { clock, logs, logger } = this.#deps
+    return new LogCollector({
+      clock,
+      source: { host, release },
+      store: (lines) => logs.append(app, lines),
+      print: (level, fields) => logger.log(level, APP_OUTPUT, { app, ...fields }),
+    })
   }
 }
 

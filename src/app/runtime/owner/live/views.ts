@@ -97,6 +97,7 @@ export class LiveViews implements PollRules {
     try {
       return { reply: this.#activation.guard.runUnlessQuarantined(run, invocation) }
     } catch (error) {
+      if (error instanceof HoldfastError) this.#activation.guard.maybeLogViewFailure(error)
       return outcomeOf(error)
     }
   }
