@@ -2,9 +2,12 @@ import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { KeyInput } from '../../src/client/index.js'
 import type { Key } from '../../src/common/base/ids.js'
 import { splitPoint } from '../../src/common/base/key-group.js'
+import { shortenKey } from '../../src/common/base/key-prefixes.js'
 import { DATA_SPAN } from '../../src/common/base/keyspace.js'
 
 const SAMPLE_MAX = 20_000
+/** To get a shorter key, a split may move by this fraction of a part. */
+const SHORTENING_FRACTION = 1 / 16
 
 /**
  * A uniform reservoir sample (Vitter's algorithm R) of a stream of keys, from which split keys are chosen. The same
@@ -32,9 +35,12 @@ export class KeySample {
   splitKeys(parts: number): KeyInput[] {
     const sorted = this.#keys.map((key) => splitPoint(encodeKey(key), DATA_SPAN)!).sort()
     const chosen = new Set<Key>()
+    const slack = Math.ceil((SHORTENING_FRACTION * sorted.length) / parts)
     for (let part = 1; part < parts; part += 1) {
       const splitKey = sorted[Math.floor((part * sorted.length) / parts)]
-      if (splitKey !== undefined && splitKey !== sorted[0]) chosen.add(splitKey)
+      if (splitKey === undefined || splitKey === sorted[0]) continue
+      const above = sorted[Math.max(0, sorted.indexOf(splitKey) - slack)]!
+      chosen.add(shortenKey(splitKey, { above }))
     }
     return [...chosen].map(decodeKey)
   }

@@ -281,6 +281,12 @@ describe('a sample of keys', () => {
     for (const [index, cut] of splitPoints.entries()) expect(Math.abs(cut - (index + 1) / 4)).toBeLessThan(0.02)
   })
 
+  it('gives split keys that are only the beginnings of its keys', () => {
+    const sample = new KeySample()
+    for (const name of ['ann', 'bob', 'zoe', 'émile']) sample.add(`users/${name}@example.org`)
+    expect(sample.splitKeys(4)).toEqual(['users/b', 'users/z', 'users/é'])
+  })
+
   it('gives no split keys if it is empty or all keys are equal', () => {
     const sample = new KeySample()
     expect(sample.splitKeys(3)).toEqual([])

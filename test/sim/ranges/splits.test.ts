@@ -29,7 +29,9 @@ describe('a range above splitBytes', () => {
     withCluster(async (db, cluster) => {
       const keys = ['a', ...numbers(108).map((n) => `m${'-'.repeat(10)}${String(n ** 4).padStart(9, '0')}`), 'z']
       const ends = [
-        ...(await splitKeysAfterWriting(db, cluster, keys)).map((splitKey) => keys.indexOf(splitKey as string)),
+        ...(await splitKeysAfterWriting(db, cluster, keys)).map((splitKey) =>
+          keys.findIndex((key) => key >= (splitKey as string)),
+        ),
         keys.length,
       ]
       expect(ends.map((end, at) => end - (ends[at - 1] ?? 0)).map((size) => size > 20 && size < 36)).toEqual(
@@ -43,6 +45,19 @@ describe('a range above splitBytes', () => {
       const keys = [10, 80, 10].flatMap((size, group) => numbers(size).map((n) => [['g', group], n]))
       expect(await splitKeysAfterWriting(db, cluster, keys)).toEqual([[['g', 1]], [['g', 2]]])
     }))
+
+  it.each<[string, (address: string, order: number) => KeyInput]>([
+    ['strings', (address, order) => `orders/${address}/${order}`],
+    ['tuples', (address, order) => ['orders', address, order]],
+    ['key groups', (address, order) => [['orders', address, order]]],
+  ])('gets no boundary with an e-mail address from keys that are %s', (_, keyOf) =>
+    withCluster(async (db, cluster) => {
+      const keys = numbers(70).map((n) => keyOf(`user${n % 35}@example.org`, n))
+      const splitKeys = await splitKeysAfterWriting(db, cluster, keys)
+      expect(splitKeys.length).toBeGreaterThan(0)
+      expect(JSON.stringify(splitKeys)).not.toContain('example')
+    }),
+  )
 
   it('is not split if it consists mostly of versions of one key', () =>
     withCluster(async (db, cluster) => {

@@ -77,6 +77,11 @@ describe('a split by load', () => {
     expect(replica.load.perSecond).toBe(0)
   })
 
+  it('does not copy a whole key into the boundary', async () => {
+    const { runLoad } = await open()
+    expect(await runLoad(14, (n) => get([`${scattered(n)}@example.org`]))).toMatch(/1[45]\d?$/)
+  })
+
   it('splits between key groups', async () => {
     const { runLoad } = await open()
     expect(await runLoad(14, (n) => ({ ...get([]), keys: [tuple(['g', n % 2], scattered(n))] }))).toBe(tuple(['g', 1]))

@@ -1,5 +1,6 @@
 import type { Key } from '../../../common/base/ids.js'
 import { keyGroupOf } from '../../../common/base/key-group.js'
+import { shortenKey } from '../../../common/base/key-prefixes.js'
 import { type RequestBody, requestKeys } from '../../../common/protocol/operations.js'
 
 const CANDIDATES = 32
@@ -24,10 +25,12 @@ export type LoadSplitResult = { readonly at: Key } | { readonly at: null; readon
  * in one range) is represented by its start.
  */
 interface Candidate {
+  readonly sampled: Key
+  /** As much of the sampled key as tells it from the next lower sample. */
   readonly at: Key
   left: number
   right: number
-  /** The load of the requests whose lowest key, or key group, is the candidate itself. */
+  /** The load of the requests whose lowest key, or key group, is the sampled one. */
   exact: number
   /** The load of the requests that have keys on both sides. */
   spanning: number
@@ -40,7 +43,8 @@ interface Candidate {
  */
 export class LoadSplitFinder {
   readonly #sampleMs: number
-  readonly #candidates: Candidate[] = []
+  readonly #samples: Key[] = []
+  #candidates: readonly Candidate[] = []
   #sampledAtMs = Number.NEGATIVE_INFINITY
   #requests = 0
   #units = 0
@@ -58,12 +62,12 @@ export class LoadSplitFinder {
     if (keys.length === 0) return
     const lowest = keys.reduce((a, b) => (a < b ? a : b))
     const first = keyGroupOf(lowest) ?? lowest
-    if (this.#candidates.length < CANDIDATES) return this.#sample(first, nowMs)
+    if (this.#samples.length < CANDIDATES) return this.#sample(first, nowMs)
     const last = keys.reduce((a, b) => (a > b ? a : b))
     this.#requests++
     this.#units += units
     for (const each of this.#candidates) {
-      if (first === each.at) each.exact += units
+      if (first === each.sampled) each.exact += units
       if (last < each.at) each.left += units
       else if (first >= each.at) each.right += units
       // Never split inside a write batch, which would fail once its keys were in two ranges.
@@ -89,13 +93,22 @@ export class LoadSplitFinder {
 
   /** Samples at most one key per tick, because requests that arrive together often have similar keys. */
   #sample(at: Key, nowMs: number): void {
-    if (nowMs > this.#sampledAtMs) this.#candidates.push({ at, left: 0, right: 0, exact: 0, spanning: 0 })
+    if (nowMs > this.#sampledAtMs) this.#samples.push(at)
+    if (this.#samples.length === CANDIDATES) this.#candidates = candidatesOf(this.#samples)
     this.#sampledAtMs = nowMs
   }
 
   #isComplete(nowMs: number): boolean {
     return this.#requests >= REQUESTS_MIN && nowMs >= this.#sampledAtMs + this.#sampleMs
   }
+}
+
+function candidatesOf(samples: readonly Key[]): Candidate[] {
+  const sorted = [...new Set(samples)].sort()
+  return sorted.map((sampled, index) => {
+    const at = shortenKey(sampled, { above: sorted[index - 1] ?? ('' as Key) })
+    return { sampled, at, left: 0, right: 0, exact: 0, spanning: 0 }
+  })
 }
 
 function imbalanceOf({ left, right, spanning }: Candidate): number {

@@ -1,3 +1,5 @@
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { ClassicLevel } from 'classic-level'
 import type { Backoff } from '../../../common/base/overload.js'
@@ -178,6 +180,9 @@ export class Compactor {
     const unusedKeys = starts.map((key) => singleKeyBounds(key).lt)
     await new Promise<void>((resolve) => this.#request.remove(unusedKeys, resolve))
     await this.#deps.level.compactRange(starts[0]!, last)
+    // LevelDB quotes the keys of a manual compaction in its info log, where they would outlive an erasure. Nothing reads
+    // that log.
+    for (const name of ['LOG', 'LOG.old']) await rm(join(this.#deps.directory, name), { force: true })
   }
 
   async #yieldToClients(): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
 import { keyGroupOf, nextKeyGroup } from '../../../common/base/key-group.js'
+import { keyPrefixes } from '../../../common/base/key-prefixes.js'
 import type { DbRow, SplitEstimate, StateDb } from '../types.js'
 import { recordBounds } from './bounds.js'
 import type { DbReader } from './db-reader.js'
@@ -12,6 +13,8 @@ import { readRecord } from './read-record.js'
 const STEPS_MAX = 40
 /** The search stops at a key that has between 45 % and 55 % of the bytes before it. */
 const TOLERANCE = 0.05
+/** To get a shorter key, a split may move by this fraction of its smaller side. */
+const SHORTENING_FRACTION = 1 / 16
 /** To average two keys, this many bytes after their common prefix are treated as a number. */
 const DIGITS = 6
 
@@ -75,7 +78,22 @@ function* findSplit({ start, end }: Span, aboveBytes: number): Search<SplitEstim
     const smallerBytes = Math.min(before, bytes - before)
     if (smallerBytes > split.smallerBytes) split = { key: key, smallerBytes }
   }
-  return { bytes, split }
+  const key = yield* shorten(split.key, { start, slackBytes: SHORTENING_FRACTION * split.smallerBytes })
+  return { bytes, split: { ...split, key } }
+}
+
+/** Finds, by bisection, the shortest beginning of `key` that has less than `slackBytes` between itself and the key. */
+function* shorten(key: Key, { start, slackBytes }: { start: Key; slackBytes: number }): Search<Key> {
+  const prefixes = [...keyPrefixes(key)].filter((prefix) => prefix > start)
+  let low = 0
+  let high = prefixes.length
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    const movedBytes = yield* sizeOf({ start: prefixes[middle]!, end: key })
+    if (movedBytes < slackBytes) high = middle
+    else low = middle + 1
+  }
+  return prefixes[low] ?? key
 }
 
 /**

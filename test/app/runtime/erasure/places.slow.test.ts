@@ -31,7 +31,10 @@ it.each(ALL_PLACES.filter(([, place]) => !place.outlivesRetention))(
     withMarker(place, async (fixture) => {
       await place.forget?.(fixture)
       await fixture.hosts[0]!.restart()
-      await fixture.cluster.clock.sleep(2 * RETENTION_MS)
+      // Simulated time is most of this file's cost, so the wait ends as soon as the rows have gone.
+      const { clock, db } = fixture.cluster
+      const deadlineMs = clock.now() + 2 * RETENTION_MS
+      while (clock.now() < deadlineMs && (await rowsWith(db)).length > 0) await clock.sleep('5s')
       expect(await rowsWith(fixture.cluster.db)).toEqual([])
     }),
 )
@@ -52,6 +55,8 @@ it('a deployed app wakes from its sleep to delete what has expired', () =>
     await Promise.all([app.entity(Book, 'b').forget(MARKER), app.invoke(length, MARKER.repeat(20_000))])
     await app.close()
     await platform.untilAsleep()
-    await platform.sleep(66 * 60_000)
+    expect(await rowsWith(platform.db)).not.toEqual([])
+    platform.cluster.scheduler.skippedMs += 59 * 60_000
+    await platform.sleep(7 * 60_000)
     expect([await rowsWith(platform.db), platform.children()]).toEqual([[], []])
   }))
