@@ -59,6 +59,13 @@ describe.each<[string, typeof openFastify]>([
   )
 
   it(
+    'refuses a ttl without a unit, which other stores take for seconds',
+    simulated(async ({ db }) => {
+      expect(() => open(db, { ttl: 86_400 as never })).toThrow("a duration with a unit, such as '1d'")
+    }),
+  )
+
+  it(
     'keeps a renewed session beyond its first expiry',
     simulated(async ({ db, clock }) => {
       const store = open(db)

@@ -9,10 +9,10 @@ export interface HoldfastStoreOptions {
    */
   readonly prefix?: readonly TupleElement[] | undefined
   /**
-   * How long a session whose cookie has no expiry is kept after it was last saved or renewed. A number is milliseconds.
+   * How long a session whose cookie has no expiry is kept after it was last saved or renewed. It needs a unit, as in `'12h'`.
    * All other sessions expire with their cookie.
    *
    * @defaultValue `'1d'`
    */
-  readonly ttl?: Duration | undefined
+  readonly ttl?: Exclude<Duration, number> | undefined
 }

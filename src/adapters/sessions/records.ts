@@ -1,4 +1,4 @@
-import type { Duration, Entry, Holdfast } from '../../client/index.js'
+import { type Duration, type Entry, type Holdfast, HoldfastError } from '../../client/index.js'
 import { failFast } from '../shared/fail-fast.js'
 import { keyElement } from '../shared/key-element.js'
 import { expectClient, expectOptionNames, prefixOf, type Tuple, ttlOf } from '../shared/options.js'
@@ -40,6 +40,12 @@ export class SessionRecords {
   constructor(db: Holdfast, options: HoldfastStoreOptions) {
     expectClient(db)
     expectOptionNames(options, ['prefix', 'ttl'])
+    // The session stores for Redis and PostgreSQL take this option in seconds, whereas our numbers are milliseconds.
+    if (typeof options.ttl === 'number')
+      throw new HoldfastError(
+        'INVALID_ARGUMENT',
+        `ttl is ${options.ttl}; expected a duration with a unit, such as '1d'`,
+      )
     this.#db = db
     this.#prefix = prefixOf(options.prefix, 'sessions')
     this.#defaultTtl = options.ttl ?? '1d'

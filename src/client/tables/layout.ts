@@ -62,6 +62,10 @@ export class TableLayout {
     this.#schema = schema
   }
 
+  get hasSchema(): boolean {
+    return this.#schema !== undefined
+  }
+
   rowKey(key: Tuple): Tuple {
     return [...this.prefix, 'row', ...key]
   }

@@ -1,14 +1,17 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
+import { PAGE_ROWS } from '../../common/base/index-keys.js'
 import { VERSION_TICKS_PER_MS } from '../../common/base/version.js'
 import { encodeKey } from '../data/keys.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { Transaction } from '../transactions/types.js'
 import { BuildSuperseded, backfill, checkpointKey, expectBuilding, type MigrationDeps } from './backfill.js'
 import { type IndexDescriptor, LEASE, type TableDescriptor } from './descriptor.js'
+import type { AnyRow } from './layout.js'
 import { type TableLayout, tablePut } from './layout.js'
 import { inChunks } from './reads.js'
+import { expectNoMissingField } from './schema-checks.js'
 import type { MigrateOptions, MigrationProgress } from './types.js'
 
 /** The time that an announcement has to commit. Each further attempt gets as much again. */
@@ -36,6 +39,7 @@ export class Migration {
     const { db, layout } = this.#deps
     const drop = this.#namesToDrop()
     const stored = await this.#readOrCreate()
+    if (layout.hasSchema) await this.#expectRowsFitSchema()
     const unwanted = stored.indexes.filter(({ name }) => drop.includes(name))
     const kept = layout.indexes.filter(({ name }) => !unwanted.some((index) => index.name === name))
     const states = kept.map((index) => layout.findIndex(stored, index)?.state)
@@ -82,6 +86,13 @@ export class Migration {
     if (entries.length === 0) return
     const advice = 'finish its import, or stop its clients and call db.deleteRange(table.span) again'
     throw new HoldfastError('FAILED_PRECONDITION', `table ${layout.name} has rows but no definition; ${advice}`)
+  }
+
+  /** All earlier rows lack a new field, so one page of them is enough to notice it. */
+  async #expectRowsFitSchema(): Promise<void> {
+    const { db, layout } = this.#deps
+    const { entries } = await db.scanPage<AnyRow>({ prefix: layout.rowKey([]), limit: PAGE_ROWS, ...this.#call })
+    for (const { value } of entries) expectNoMissingField(layout, value)
   }
 
   async #buildMissing(): Promise<void> {

@@ -13,6 +13,7 @@ import { formatRowKey, UniqueViolationError } from './errors.js'
 import { bufferChanges, indexChanges, type RowChange } from './index-writes.js'
 import { type AnyRow, CODEC, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
 import type { TableState } from './reads.js'
+import { expectRepeatable } from './schema-checks.js'
 import { withUnknownFields } from './unknown-fields.js'
 
 /** The last table write of each attempt. Two definitions of one table share it. */
@@ -72,6 +73,7 @@ export class TableTransaction implements TableState {
         const changed = change(copyOf(before))
         if (changed === undefined) throw invalidArgument("the result of update's callback", changed, 'the new row')
         const parsed = this.#layout.parse(changed)
+        expectRepeatable(this.#layout, parsed)
         const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
         if (!isSameTuple(this.#layout.keyOf(after), key)) {
           const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`

@@ -89,15 +89,23 @@ export function pageLimitOf(query: AnyQuery): number {
   return limit
 }
 
-/** Returns the keys within all bounds of a query. `spanOf` returns the keys that begin with some values. */
+/**
+ * Returns the keys within all bounds of a query. `spanOf` returns the keys that begin with some values.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` for a bound outside the prefix, which would select all of its rows or none.
+ */
 export function querySpan(
   { prefix = [], start = [], end }: AnyQuery,
   spanOf: (values: unknown) => BoundedSpan,
 ): BoundedSpan {
   const within = spanOf(prefix)
-  const clamp = (key: Key): Key => (key < within.start ? within.start : key > within.end ? within.end : key)
-  const from = clamp(spanOf(start).start)
-  const to = end === undefined ? within.end : clamp(spanOf(end).start)
+  const keyOf = (name: string, bound: readonly unknown[]): Key => {
+    const key = spanOf(bound).start
+    if (key >= within.start && key < within.end) return key
+    throw invalidArgument(name, bound, `values that begin with the prefix, as in ${name}: [...prefix, value]`)
+  }
+  const from = start.length === 0 ? within.start : keyOf('start', start)
+  const to = end === undefined ? within.end : keyOf('end', end)
   if (from > to) throw invalidArgument('start', start, 'values below end; for descending order use reverse')
   return { start: from, end: to }
 }

@@ -209,7 +209,7 @@ describe('a table', () => {
       for (const [id, email] of emails.entries()) {
         expect(await idsOf(byEmail.scan({ prefix: [email] }))).toEqual([id])
         expect(await idsOf(byEmail.scan({ end: [email], reverse: true }))).toEqual(ids.slice(0, id).reverse())
-        expect(await idsOf(byEmail.scan({ prefix: ['a'], start: [email] }))).toEqual(id <= 2 ? [2] : [])
+        expect(await idsOf(byEmail.scan({ prefix: [email], start: [email] }))).toEqual([id])
         const { cursor } = await byEmail.scanPage({ limit: id + 1 })
         expect(cursor === null ? [] : await idsOf(byEmail.scan({ cursor }))).toEqual(ids.slice(id + 1))
       }
