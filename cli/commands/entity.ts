@@ -148,6 +148,7 @@ function historyCommand(context: Context): Command {
         const { db, key } = entity
         warnOfProblems(context.terminal, entity)
         const bounds = options.revision === undefined ? {} : { upTo: options.revision }
+        await noteMissingHistory(context.terminal, entity)
         for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
           if (rowType !== 'commit') continue
           const { deltas: _, ...stored } = decode<StoredCommit>(bytes)
@@ -266,6 +267,7 @@ interface LocatedEntity {
   readonly key: EntityKey
   /** False if only the entity's log remains. */
   readonly exists: boolean
+  readonly createdRevision: number | null
   readonly present: ReadonlySet<string>
   /** The reason why the entity is suspended, if it is. */
   readonly suspendedFor: string | undefined
@@ -286,13 +288,22 @@ function withEntity(
     if (tail === null && suspension === null) return reportNotFound(context, { type, id })
     const exists = entityExists(tail) || suspension !== null
     const { present } = PendingWork.after(tail)
-    return action({ db, appName, key, exists, present, suspendedFor: suspension?.reason, failures })
+    const createdRevision = tail?.snapshot.createdRevision ?? null
+    return action({ db, appName, key, exists, createdRevision, present, suspendedFor: suspension?.reason, failures })
   })
 }
 
 function reportNotFound(context: Context, { type, id }: EntityName): void {
   context.exitCode = EXIT_NOT_FOUND
   context.terminal.note(`not found: ${type}/${id} does not exist\n`)
+}
+
+async function noteMissingHistory(terminal: Terminal, { db, key, createdRevision }: LocatedEntity): Promise<void> {
+  for await (const { revision } of rowsOldestFirst(db, key, { limit: 1 })) {
+    if (createdRevision === null || revision <= createdRevision) return
+    const advice = 'to keep commits longer than the default of an hour, set retention next to initialState'
+    terminal.note(`the commits before ${revision} have expired or were erased; ${advice}\n`)
+  }
 }
 
 function warnOfProblems(terminal: Terminal, { suspendedFor, failures }: LocatedEntity): void {

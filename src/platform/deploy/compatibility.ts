@@ -1,3 +1,4 @@
+import { diffFields, fieldName } from '../../app/model/entity/fields.js'
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
@@ -32,7 +33,12 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const seenVersion = Math.max(activatedVersion, ...known.map((row) => row.schemaVersion))
     // The active version is below an activated one only after an automatic rollback, so that one has written nothing.
     const highest = running !== undefined && seenVersion === activatedVersion ? running.schemaVersion : seenVersion
-    return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, highest, options) ?? []
+    return (
+      layoutProblem(next, known[0] ?? next) ??
+      versionProblem(next, known, highest, options) ??
+      removalProblem(next, running, options) ??
+      []
+    )
   })
   return [...omissionProblems(omitted), ...changed, ...memoryProblems(manifest, baseline)]
 }
@@ -66,6 +72,17 @@ function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null
   if (stored.shards === next.shards) return null
   const option = next.category === 'consumer' ? 'partitions' : 'shards'
   return `${next.type} is stored in ${stored.shards} ${option}, not ${next.shards}; set ${option}: ${stored.shards}`
+}
+
+/** Entities that the release creates would lack the field, and the earlier code would read them after a rollback. */
+function removalProblem(next: ManifestType, running: ManifestType | undefined, options: DeployOptions): string | null {
+  const { type, schemaVersion, fields } = next
+  if (options.adaptEntities !== undefined || running?.schemaVersion !== schemaVersion || fields === undefined)
+    return null
+  const removed = diffFields(running.fields ?? [], fields).removed.map(fieldName)
+  if (removed.length === 0) return null
+  const problem = `${type} has lost the field ${removed.join(', ')}, which earlier releases of version ${schemaVersion} expect`
+  return `${problem}; keep it in initialState, or set version: ${schemaVersion + 1}, which needs no migration`
 }
 
 function versionProblem(

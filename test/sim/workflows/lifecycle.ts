@@ -73,7 +73,8 @@ export class LifecycleWorkload {
   /** Registers the consumer, so that it holds back trimming even if its host starts much later. */
   async registerConsumer(): Promise<void> {
     const logger = { log: (_: string, message: string) => this.#world.report([message]) }
-    await registerEntityType({ db: this.#db, logger, random: this.#random }, APP, definitionOf(this.consumer))
+    const userCode = { runEntity: <T>(_: unknown, action: () => T) => action() }
+    await registerEntityType({ db: this.#db, logger, random: this.#random, userCode }, APP, definitionOf(this.consumer))
   }
 
   async drive(app: App): Promise<void> {

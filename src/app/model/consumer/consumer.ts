@@ -27,6 +27,8 @@ export interface ConsumerDefinition extends EntityDefinition {
   readonly source: EntityDefinition
   readonly from: NonNullable<ConsumerOptions<unknown>['from']>
   readonly withState: boolean
+  /** Whether it has several partitions without having asked for them. */
+  readonly isPartitionedByDefault: boolean
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
   readonly timeoutMs: number
@@ -117,6 +119,7 @@ export function consumer<E>(
     source,
     from,
     withState,
+    isPartitionedByDefault: options.partitions === undefined && partitions > 1,
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
     maxAttempts,
     timeoutMs: timeoutMs('timeout', timeout),

@@ -27,7 +27,8 @@ export interface ConsumerOptions<E, S = unknown> {
   readonly withState?: boolean
   /**
    * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
-   * when the consumer is first hosted.
+   * when the consumer is first hosted. Each has its own rows, so this option is required if the handler reads a row whose
+   * key lacks the entity's id, such as a total.
    * @defaultValue 4, or the nearest number that the source's shards allow
    */
   readonly partitions?: number
@@ -179,7 +180,11 @@ export interface ConsumerStatus {
 export interface ConsumerHandle {
   /** Reads the consumer's lag and dead letters. */
   status(): Promise<ConsumerStatus>
-  /** Iterates over the rows that the handler has written under `prefix`, one partition after another. */
+  /**
+   * Iterates over the rows that the handler has written under `prefix`, one partition after another.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` while the consumer has {@link ConsumerStatus.missed | missed} commits.
+   */
   rows<T = unknown>(
     prefix?: readonly TupleElement[],
   ): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>

@@ -117,6 +117,12 @@ export function applicableBackfills(backfills: readonly Backfill[], fields: read
   return backfills.slice(0, backfills.findLastIndex(({ path }) => kinds.has(keyOf(path))) + 1)
 }
 
+/** Whether a state has the object to which a field belongs, but not the field. */
+export function lacksField(state: unknown, { path }: Field): boolean {
+  const parent = valueAt(state, path.slice(0, -1))
+  return isRecord(parent) && !Object.hasOwn(parent, path.at(-1)!)
+}
+
 function valueAt(state: unknown, path: FieldPath): unknown {
   return path.reduce((value, name) => (isRecord(value) && Object.hasOwn(value, name) ? value[name] : undefined), state)
 }

@@ -1,14 +1,15 @@
 import { expectArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
 import { partitionCommands, partitionId, partitionOf } from '../../model/consumer/partition.js'
 import type { ConsumerHandle, ConsumerStatus } from '../../model/consumer/types.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { elementsInIndex, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import { type EntityTypeRow, elementsInIndex, keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
 import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { deleteConsumer } from '../storage/consumers/deletion.js'
-import { readConsumer } from '../storage/inspect/consumers.js'
-import { shardsOf } from '../storage/inspect/lists.js'
+import { readConsumer, readPartitionState } from '../storage/inspect/consumers.js'
+import { type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 import { expectNoTransaction } from './requests.js'
 
@@ -32,7 +33,9 @@ export class ConsumerClient implements ConsumerHandle {
 
   async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
     expectArgument('the prefix', prefix, 'an array')
-    for (const shard of shardsOf(await this.#registration())) {
+    const stored = await this.#registration()
+    await this.#expectNothingMissed(stored)
+    for (const shard of shardsOf(stored)) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
         yield { partition: shard.number, key: elementsInIndex(key), value }
       }
@@ -68,6 +71,17 @@ export class ConsumerClient implements ConsumerHandle {
     const existed = await deleteConsumer(db, directory.app, this.#name, directory.nowMs())
     await directory.refresh()
     return existed
+  }
+
+  async #expectNothingMissed(stored: StoredEntityType & EntityTypeRow): Promise<void> {
+    const { app, type, source = '', shards: partitions } = stored
+    const reads = shardsOf(stored).map((shard) => readPartitionState(this.#context.db, shard, source, partitions))
+    const missed = (await Promise.all(reads)).reduce((sum, state) => sum + state.missed, 0)
+    if (missed === 0) return
+    const problem = `the rows of ${type} are incomplete, because it missed ${missed} commits of ${source} that had expired`
+    const command = `holdfast consumer acknowledge ${type} --app ${app}`
+    const advice = `replace it with a new consumer that has from: 'state', or accept the loss with: ${command}`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
 
   async #callAllPartitions(command: CommandCall): Promise<void> {

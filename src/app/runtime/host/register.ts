@@ -7,6 +7,7 @@
  * field score`. A live field belongs to the *live state*, an optional second state that changes in memory many times a
  * second, and is stored only in checkpoints.
  */
+
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isConsumer } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
@@ -22,6 +23,7 @@ import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
+import { expectMigratedFields, type MigrationCheckPorts } from './migration-check.js'
 import { ensureSalt, withSalt } from './salt.js'
 
 /**
@@ -36,7 +38,7 @@ import { ensureSalt, withSalt } from './salt.js'
  * the previous release of Holdfast has never hosted (decision 0212).
  */
 export async function registerEntityType(
-  ports: Pick<AppPorts, 'db' | 'logger' | 'random'>,
+  ports: Pick<AppPorts, 'db' | 'logger' | 'random'> & MigrationCheckPorts,
   app: string,
   definition: EntityDefinition,
 ): Promise<EntityDefinition> {
@@ -82,6 +84,12 @@ export async function registerEntityType(
   const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
   if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
+  if (stored.schemaVersion < schemaVersion)
+    await expectMigratedFields(ports, app, definition, diffFields(stored.fields ?? [], current.fields ?? []).added)
+  if (category === 'entity' && current.fields === undefined) {
+    const problem = `changes to the fields of ${type} are not checked, because its initialState throws for the id "0"`
+    ports.logger.log('warn', `${problem}; let it accept any id, and reject wrong ones in a command`)
+  }
   if (isConsumer(definition) && entry !== undefined) await expectSameOrigin(ports.db, app, definition)
   // A consumer's source is the entity type whose events it reads. It is registered even if no host runs it yet.
   const source = isConsumer(definition) && { source: await registerEntityType(ports, app, definition.source) }
@@ -122,8 +130,9 @@ export async function registerEntityType(
 }
 
 /**
- * Lists the members of `next` that `stored` lacks, including nested state fields. A live state gets its new fields
- * automatically, so a new live field counts only if another has disappeared, which suggests a rename.
+ * Lists the members of `next` that `stored` lacks, including nested state fields and fields of another type. A live
+ * state gets its new fields automatically, so a new live field counts only if another has disappeared, which suggests
+ * a rename.
  */
 export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[] {
   const isLiveField = (member: string) => member.startsWith('live field ')
@@ -131,9 +140,14 @@ export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[]
   const members = next.members.filter(
     (member) => !stored.members.includes(member) && (lostLiveField || !isLiveField(member)),
   )
-  const { added } = diffFields(stored.fields ?? [], next.fields ?? [])
+  const { added, retyped } = diffFields(stored.fields ?? [], next.fields ?? [])
   const nested = added.filter(({ path }) => path.length > 1).map((field) => `field ${fieldName(field)}`)
-  return [...members, ...nested]
+  // A field that started as null may always have had the new type. `holdfast dev` converts values with a backfill.
+  const converted = (stored.backfills ?? []).filter(({ replaces }) => replaces).map(fieldName)
+  const changed = retyped
+    .filter((field) => field.oldKind !== 'null' && !converted.includes(fieldName(field)))
+    .map((field) => `field ${fieldName(field)} (${field.kind} instead of ${field.oldKind})`)
+  return [...members, ...nested, ...changed]
 }
 
 /** Tells what to do about members that were added under the same version. */
@@ -149,7 +163,7 @@ export function missingMigration(type: string, next: EntityTypeRow, stored: Enti
   const fields = newMembers(next, stored).filter((member) => member.startsWith('field '))
   const hasMigration = next.migrations?.some((version) => version >= stored.schemaVersion)
   if (next.schemaVersion <= stored.schemaVersion || fields.length === 0 || hasMigration) return null
-  const problem = `${type} has a new ${fields.join(', ')}, which is undefined in stored states`
+  const problem = `${type} has a new ${fields.join(', ')}, which stored states do not have`
   return `${problem}; add it with migrations: { ${next.schemaVersion - 1}: (old) => … }`
 }
 

@@ -172,7 +172,7 @@ describe('a host whose entity type has changed', () => {
     scenario({}, async ({ app, cluster }) => {
       await app.entity(List, 'a').add(1)
       expect(await errorOf(start(cluster, listWith({ size: 0 }, { version: 2 })))).toMatch(
-        /^FAILED_PRECONDITION: list has a new field size, which is undefined.*migrations: \{ 1:/,
+        /^FAILED_PRECONDITION: list has a new field size, which stored states do not have.*migrations: \{ 1:/,
       )
     }))
 

@@ -83,6 +83,8 @@ class Draft implements DraftAccess, ReducerTrace {
   #ownLeaves: Map<object, OwnLeaf> | null = null
   #isClosed = false
   #hasChangedConstant = false
+  /** The last key under which the reducer has found nothing. */
+  #missingKey: string | null = null
   /** The objects without a node that `finish` has visited, and its current position. */
   readonly #visited = new Set<object>()
   readonly #path: string[] = ['state']
@@ -118,6 +120,10 @@ class Draft implements DraftAccess, ReducerTrace {
     node.usedKeys ??= new Map()
     node.usedKeys.set(keyIn(node, key), true)
     return isObject(value) ? this.#admit(value) : value
+  }
+
+  onMissing(key: unknown): void {
+    this.#missingKey = String(key)
   }
 
   usageOf(container: object): DraftNode | undefined {
@@ -168,6 +174,7 @@ class Draft implements DraftAccess, ReducerTrace {
     if (!isObject(value)) {
       this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
       if (typeof value !== 'number') expectStorablePart(value, this.#path)
+      else if (this.#missingKey !== null && Number.isNaN(value)) throw this.#computedNaN()
       return value
     }
     const object = this.#admit(value)
@@ -274,6 +281,12 @@ class Draft implements DraftAccess, ReducerTrace {
     if (depth > DEPTH_MAX) throw this.#tooDeep()
     for (const inner of value instanceof Map ? value.values() : Object.values(value))
       this.#expectDepth(inner, depth + 1)
+  }
+
+  /** A state may hold NaN. But after a read of a missing field, it is the mark of a forgotten default or migration. */
+  #computedNaN(): Error {
+    const problem = `${formatPath(this.#path)} would be NaN, after reading ${JSON.stringify(this.#missingKey)}, which the state lacks`
+    return stateError(`${problem}; give it a default with ??, or raise the version and add it in a migration`)
   }
 
   #tooDeep(): Error {

@@ -112,7 +112,7 @@ async function callOnce(shard: Shard, commits: readonly EncodedCommit[], stop: A
   try {
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
-      const context = createContext(shard, activeEffects, signal)
+      const context = createContext(shard, commits, activeEffects, signal)
       callHandler(shard.host.ports, scope, () => handler(decodeBatch(shard, commits), context)).then(resolve, reject)
     })
     return effects
@@ -130,7 +130,23 @@ function restoreTimeOf(shard: Shard): number {
   return Math.max(0, restoredAtMs)
 }
 
-function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
+/** An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. */
+function expectKeyOfEntity(shard: Shard, commits: readonly EncodedCommit[], key: RowKey): void {
+  const { type, shards: partitions, isPartitionedByDefault } = shard.definition as ConsumerDefinition
+  if (!isPartitionedByDefault) return
+  const text = key.join()
+  if (commits.some(({ id }) => text.includes(id))) return
+  const problem = `${type} reads a row whose key lacks the entity's id, but each of its ${partitions} partitions has its own rows`
+  const advice = `for one shared row, give it a new name and partitions: 1; or set partitions: ${partitions}, and combine their rows`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+}
+
+function createContext(
+  shard: Shard,
+  commits: readonly EncodedCommit[],
+  activeEffects: () => BatchEffects,
+  signal: AbortSignal,
+): ConsumerContext {
   const { db, limits } = shard.host.ports
   const locate = (userKey: RowKey) => {
     expectArgument('the key', userKey, 'an array')
@@ -163,6 +179,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
     },
     async get<T>(userKey: RowKey) {
       const { encodedKey, key } = locate(userKey)
+      expectKeyOfEntity(shard, commits, userKey)
       const value = activeEffects().rows.get(encodedKey)?.value
       if (value === undefined) return db.get<T>(key)
       return value === null ? undefined : decode<T>(value)

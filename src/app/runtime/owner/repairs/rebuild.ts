@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { StoredCommit } from '../../../model/entity/commit.js'
+import { isEqualValue } from '../../../model/entity/equality.js'
 import { protectBuiltIns } from '../../../model/entity/isolation/built-ins.js'
 import type { LogTail } from '../../../model/entity/log-tail.js'
 import { messageOf } from '../../../model/entity/outcome.js'
@@ -19,7 +20,10 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
   const read = async () => {
     const { tail } = await readEntity(db, key)
     if (tail === null || !entityExists(tail)) throw new HoldfastError('NOT_FOUND', `${entityName(key)} does not exist`)
-    return { tail, state: await rebuildState(activation, tail, from) }
+    const state = await rebuildState(activation, tail, from)
+    const again = await rebuildState(activation, tail, from)
+    if (!isEqualValue(state, again)) throw notRepeatableError(key)
+    return { tail, state }
   }
   const apply = ({ tail, state }: { tail: LogTail; state: unknown }) => {
     const machine = activation.machineAt(withoutState(tail))
@@ -87,4 +91,11 @@ async function rebuildState(activation: Activation, tail: LogTail, requested: nu
 function historyGoneError(key: EntityKey, oldest: number): HoldfastError {
   const advice = `to keep the state as of that commit and apply the later events again, rebuild from ${oldest}`
   return trimmedError(key, Math.max(1, oldest - 1), `the oldest is ${oldest}: ${advice}`)
+}
+
+function notRepeatableError(key: EntityKey): HoldfastError {
+  const problem = `${entityName(key)} was not rebuilt, because two replays of its events gave different states`
+  const cause = 'a reducer, a migration or initialState uses the time or a random value'
+  const advice = 'rebuild from a later revision, or correct the state with a command'
+  return new HoldfastError('FAILED_PRECONDITION', `${problem}: ${cause}; ${advice}`)
 }
