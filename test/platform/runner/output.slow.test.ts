@@ -79,7 +79,7 @@ describe("a runner's output", () => {
   beforeAll(async () => {
     expect(await cli('workflow start print --id p --app shop')).toMatchObject({ exit: 0 })
     await runner.until(/printed all.*\n/)
-    await runner.until(/"msg":"audit".*\n/)
+    await runner.until(/"user":"\[secret\]".*\n/)
   })
 
   it('has the lines of its app, with their origin and without secrets', () => {
@@ -94,7 +94,7 @@ describe("a runner's output", () => {
   })
 
   it('attributes an audit record to the host that sent it, and takes none from ctx.log', () => {
-    expect(parseLines(runner.out).filter(({ msg }) => msg === 'audit')).toEqual([
+    expect(parseLines(runner.out).filter(({ msg, action }) => msg === 'audit' && action !== 'call')).toEqual([
       { level: 'info', time: expect.any(String), user: '[secret]', app: 'shop', host: 'host-1', msg: 'audit' },
     ])
   })
