@@ -13,6 +13,10 @@ COPY src src
 COPY cli cli
 # The templates of `holdfast new`.
 COPY examples examples
+COPY deploy/haproxy.cfg deploy/
+COPY deploy/kubernetes deploy/kubernetes
+COPY deploy/monitoring deploy/monitoring
+COPY deploy/systemd deploy/systemd
 RUN npm run package
 # Keep only the dependencies of the two packages, and add the AWS SDK for backups to S3. All versions come from the lock file.
 RUN npm pkg delete devDependencies peerDependencies peerDependenciesMeta \

@@ -45,8 +45,9 @@ describe.each(deployments)('$name', ({ file, env, grace }) => {
     const settings = await readStartSettings({ file, env, flags: {} })
     expect(settings.certs).toBe('/etc/holdfast/certs')
     expect(settings.insecure).toBeUndefined()
-    expect(settings.join).toContain(settings['peer-advertise'])
-    expect(settings.advertise).toBe(settings['peer-advertise']!.replace(':7500', ':7400'))
+    const peerAddress = settings['peer-advertise'] ?? settings['peer-listen']!
+    expect(settings.join).toContain(peerAddress)
+    expect(settings.advertise ?? settings.listen).toBe(peerAddress.replace(':7500', ':7400'))
   })
 
   it('has the settings of Node that the documentation recommends', () => {

@@ -10,7 +10,8 @@ import { readDeployFile } from './manifests.js'
 
 const pod = parseAllDocuments(readDeployFile('kubernetes/runner.yaml')).at(-1)!.toJS().spec.template.spec
 const service = parse(readDeployFile('compose.yaml'), { merge: true }).services.runner
-const unit = readDeployFile('systemd/holdfast-runner.service').replaceAll('\\\n', '')
+const [, appFlags = ''] = /^APP_FLAGS=(.*)/m.exec(readDeployFile('systemd/runner.env'))!
+const unit = readDeployFile('systemd/holdfast-runner.service').replace('$APP_FLAGS', appFlags).replaceAll('\\\n', '')
 
 it.each([
   ['Kubernetes', pod.containers[0].args.join(' '), pod.terminationGracePeriodSeconds],
@@ -29,7 +30,7 @@ it.each([
   ['compose', service.command.join(' '), service.healthcheck.test.join(' ')],
   ['systemd', /^ExecStart=.*/m.exec(unit)![0], unit],
 ])('%s gives a runner the ports that the reference lists, and checks its readiness', (_, line, check) => {
-  const ports = line.match(/(?<=--(host-ports.|http.shop=|metrics.0\.0\.0\.0:))[\d-]+/g).sort()
+  const ports = line.match(/(?<=--(host-ports.|http.shop=|metrics.\S+:))[\d-]+/g).sort()
   expect(ports).toEqual([formatPortRange(DEFAULT_HOST_PORTS), '7800', '7900'])
   for (const port of ports) expect(readDeployFile('../docs/reference/cluster.md')).toContain(`| ${port} |`)
   expect(check).toMatch(/https.*(7900|metrics).*\/readyz/i)

@@ -148,8 +148,8 @@ export function contentsSuite(): void {
       ])
     })
 
-    it("creates certificates after the deploy guide's global installation", async () => {
-      const [install] = /^npm install --global .*$/m.exec(readPage('guides/deploy.md'))!
+    it("creates certificates after the production guide's global installation", async () => {
+      const [install] = /^npm install --global .*$/m.exec(readPage('guides/production.md'))!
       // The prefix is in a project of its own, so that Node finds no package of another installation above it.
       const machine = new Project()
       onTestFinished(() => machine.remove())

@@ -29,6 +29,14 @@ export const SERVER = {
   description: 'The Holdfast server: the command line tool, nodes, runners, the console and test clusters',
   exports: { '.': 'src/server/index', './testing': 'src/testing/index' },
   programs: ['src/platform/runner/node/child/main'],
-  files: ['assets', 'cli/holdfast.mjs'],
+  // The Dockerfile and the Compose file build from the sources, and so work only in a checkout.
+  files: [
+    'assets',
+    'cli/holdfast.mjs',
+    'deploy/haproxy.cfg',
+    'deploy/kubernetes',
+    'deploy/monitoring',
+    'deploy/systemd',
+  ],
   optionalPeers: [],
 }

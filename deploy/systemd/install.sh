@@ -1,0 +1,51 @@
+#!/bin/bash
+# Installs and starts a node and a runner on this machine. See docs/guides/production.md.
+#
+# Run it as root, in a folder that has node-db, host-runner, host-APP and secrets.key. When run again, it replaces the
+# certificates and the units, keeps the settings and the key for secrets, and restarts nothing.
+set -euo pipefail
+umask 022
+
+fail() {
+  echo "$1" >&2
+  exit 2
+}
+
+[ $# -eq 2 ] || fail "usage: $0 APP ADDRESS,ADDRESS,ADDRESS"
+app=$1
+machines=$2
+templates=$(dirname "$0")
+
+[[ $machines =~ ^[0-9.]+(,[0-9.]+)*$ ]] || fail "expected IPv4 addresses with commas between them, got $machines"
+address=$(grep -Fx -m 1 -f <(hostname -I | tr ' ' '\n') <<<"${machines//,/$'\n'}") ||
+  fail "this machine has none of the addresses $machines; list it with one of these: $(hostname -I)"
+for file in node-db/tls.key host-runner/tls.key "host-$app/tls.key" secrets.key; do
+  [ -f "$file" ] || fail "$PWD/$file is missing; copy it from the folder of your certificates"
+done
+for program in node holdfast; do
+  path=$(PATH=/usr/local/bin:/usr/bin command -v $program) && [[ ! $(realpath "$path") =~ ^/(home|root)/ ]] ||
+    fail "services cannot run $program from a home folder or a custom PATH; install it under /usr or /usr/local"
+done
+
+# Apps run as the runner's user, who must not be able to read the node's data and certificate.
+for user in holdfast holdfast-runner; do
+  id $user &>/dev/null || useradd --system --user-group --shell /usr/sbin/nologin $user
+done
+install -D -m 640 -g holdfast -t /etc/holdfast/certs node-db/*
+install -D -m 640 -g holdfast-runner -t /etc/holdfast-runner host-runner/*
+install -D -m 640 -g holdfast-runner -t "/etc/holdfast-runner/apps/$app" "host-$app"/*
+
+if [ ! -e /etc/holdfast-runner/secrets.key ]; then
+  install -m 640 -g holdfast-runner secrets.key /etc/holdfast-runner
+fi
+if [ ! -e /etc/holdfast/holdfast.yaml ]; then
+  sed -e "s/listen: .*:/listen: $address:/" -e "s/^join: .*/join: [${machines//,/:7500, }:7500]/" \
+    "$templates/holdfast.yaml" >/etc/holdfast/holdfast.yaml
+fi
+if [ ! -e /etc/holdfast-runner/runner.env ]; then
+  sed -e "s/^ADDRESS=.*/ADDRESS=$address/" -e "s/ENDPOINTS=.*/ENDPOINTS=${machines//,/:7400,}:7400/" -e "s/shop/$app/g" \
+    "$templates/runner.env" >/etc/holdfast-runner/runner.env
+fi
+
+install -m 644 -t /etc/systemd/system "$templates"/*.service "$templates"/*.timer
+systemctl enable --now holdfast holdfast-runner
