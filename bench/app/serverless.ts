@@ -17,7 +17,7 @@ import { bundleApp } from '../../src/platform/deploy/bundle.js'
 import { manifestOf } from '../../src/platform/deploy/manifest.js'
 import { deploy, updateEnv } from '../../src/platform/deploy/operations.js'
 import { readAppStatus } from '../../src/platform/deploy/status.js'
-import { probe } from '../../src/platform/runner/node/dial.js'
+import { createProbe } from '../../src/platform/runner/node/probes.js'
 import type { Processes } from '../../src/platform/runner/ports.js'
 import { startRunner } from '../../src/platform/runner/runner.js'
 import config, { double } from '../lib/apps/serverless.js'
@@ -196,7 +196,7 @@ async function deployInProcess(db: Holdfast, names: readonly string[]): Promise<
     },
   }
   const options = { name: 'setup', apps: null, memoryMb: 1_024 * names.length, publicKey: null }
-  const runner = await startRunner({ db, clock, logger: silentLogger, processes, probe }, options)
+  const runner = await startRunner({ db, clock, logger: silentLogger, processes, probe: createProbe() }, options)
   await Promise.all(names.map((app) => deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })))
   for (const app of names) await untilAsleep(db, app)
   await runner.close(10_000)

@@ -75,7 +75,7 @@ export interface Processes {
 }
 
 /**
- * Opens a TCP connection to `host:port`, and closes it at once. It calls `onAccepted` if that succeeds, never
+ * Sends a probe to the runner at `host:port`. It calls `onAccepted` if the runner answers, but never
  * synchronously. Returns a function that gives up.
  */
 export type Probe = (address: string, onAccepted: () => void) => () => void

@@ -22,7 +22,7 @@ interface Machine {
 
 /**
  * Finds out whether this machine can connect to the hosts of other runners (decision 0206). Heartbeats cannot tell, because
- * they go through the store. A probe is answered by the kernel, so a machine that is merely busy stays reachable.
+ * they go through the store. A probe is answered by the runner, so a host that is merely busy stays reachable.
  */
 export class Prober {
   readonly #deps: ProberDeps
@@ -66,6 +66,7 @@ export class Prober {
     const isInDoubt = silentTicks > PROBE_INTERVAL_TICKS && silentTicks < UNREACHABLE_TICKS
     if (isInDoubt || silentTicks % PROBE_INTERVAL_TICKS === 0)
       cancels.push(this.#deps.probe(address, () => this.#onAccepted(runner, machine)))
+    // Giving up replaces the probes' connection. Doing that sooner would hide that the visitors' connections are dead too.
     if (cancels.length > UNREACHABLE_TICKS) cancels.shift()!()
     if (silentTicks !== UNREACHABLE_TICKS) return
     const advice = 'check that its machine is up, and that no firewall blocks its --host-ports'

@@ -1,12 +1,9 @@
 /** Opens a runner's TCP connections to the HTTP gateways of hosts, and to other runners. */
 import type { LookupAddress } from 'node:dns'
-import { connect, createServer, type LookupFunction, type Server, Socket } from 'node:net'
-import { listenOn } from '../../../app/http/server.js'
+import { connect, type LookupFunction, Socket } from 'node:net'
 import { BoundedMap } from '../../../common/base/bounded.js'
 import { lookUp } from '../../../common/grpc/name-resolver.js'
 import { parseAddress } from '../../../common/process/addresses.js'
-import { listenOnPort, type PortRange } from '../../../common/process/port-range.js'
-import type { Probe } from '../ports.js'
 
 const KNOWN_NAMES_MAX = 4_096
 const KEEPALIVE_DELAY_MS = 10_000
@@ -22,22 +19,6 @@ export function dial(address: string): Socket {
     // The address comes from a row that another runner has written.
     return new Socket().on('error', () => {}).destroy()
   }
-}
-
-export const probe: Probe = (address, onAccepted) => {
-  const socket = dial(address).once('connect', () => {
-    socket.destroy()
-    onAccepted()
-  })
-  return () => void socket.destroy()
-}
-
-/** Accepts the probes of other runners. Its port is one of those of hosts, so that a firewall treats them alike. */
-export async function listenForProbes(host: string, ports: PortRange | undefined): Promise<Server> {
-  const server = createServer((socket) => socket.destroy())
-  await listenOnPort(ports ?? 0, (port) => listenOn(server, { host, port }, 'the runner'))
-  // A failure to accept one connection, such as EMFILE, must not end the runner.
-  return server.on('error', () => {})
 }
 
 /** Answers with a name's previous result while it looks the name up again, so that an outage of DNS cuts off no host. */

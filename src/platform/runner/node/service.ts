@@ -1,6 +1,5 @@
 /** Assembles a runner from real child processes, HTTP ports and a metrics endpoint. */
 import { randomBytes } from 'node:crypto'
-import type { AddressInfo } from 'node:net'
 import { hostname, totalmem } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openMetricsServer } from '../../../app/process/monitoring/server.js'
@@ -23,10 +22,10 @@ import {
 import type { PortRange } from '../../../common/process/port-range.js'
 import { startRunner } from '../runner.js'
 import type { Runner, RunnerOptions } from '../types.js'
-import { listenForProbes, probe } from './dial.js'
 import { LogStore } from './log-store.js'
 import { mergeMetrics, renderRunnerMetrics } from './metrics.js'
 import { currentPlatform } from './platform.js'
+import { createProbe, listenForProbes } from './probes.js'
 import { NodeProcesses, type ProcessOptions } from './processes.js'
 import { HttpProxy } from './proxy.js'
 
@@ -98,9 +97,10 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
   try {
     const probed = await listenForProbes(listen, hostPorts)
     closers.push(() => probed.close())
-    const probeAddress = formatAddress({ host: advertise, port: (probed.address() as AddressInfo).port })
+    const probeAddress = formatAddress({ host: advertise, port: probed.port })
     const network = { address: advertise, probeAddress, httpApps: [...options.http.keys()] }
     const registration = { name, apps, memoryMb, publicKey, platform: currentPlatform(), ...network }
+    const probe = createProbe()
     const runner = await startRunner({ db, clock, logger, processes, probe }, { ...registration, maxGraceMs })
     started = runner
     closers.push(every(clock, TRIM_INTERVAL_MS, () => void logs.trim(runner.demand().map(({ app }) => app))))
