@@ -411,7 +411,6 @@ const SERVER_PORTS: readonly string[] = [
   'src/client/init.ts',
   'src/client/real-ports.ts',
   'src/common/base/request-counter.ts',
-  'src/common/base/shell.ts',
   'src/common/protocol/auth.ts',
   'src/common/protocol/wire/validators.ts',
   'src/common/protocol/client-frames.ts',

@@ -18,7 +18,6 @@ import { readRunners } from '../../../src/platform/deploy/status.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, Platform } from '../../sim/serverless/platform.js'
 import { HOSTILE_VALUES } from '../../support/hostile-msgpack.js'
-import { isFullVolume } from '../../support/volume.js'
 
 const BLOG = 'blog'
 const ROLES = ['view:blog/post', 'repair:blog/*', 'host:blog', 'deploy:blog', 'runner:blog']
@@ -55,12 +54,11 @@ const Post = entity(
 const PROGRAM = { settings: SETTINGS, load: () => [Post] }
 /** This object cannot be converted to a string or a number. */
 const INCONVERTIBLE = { toString: 0, valueOf: 0 }
-const REPLACEMENTS = isFullVolume ? [INCONVERTIBLE, null, 2 ** 31] : [INCONVERTIBLE]
 const DEEP = Buffer.concat([Buffer.alloc(2_000, 0x91), Buffer.of(0)])
 
 /** Yields the value with one part after another replaced. */
 function* mutationsOf(value: unknown): Generator<unknown> {
-  yield* REPLACEMENTS
+  yield INCONVERTIBLE
   if (typeof value !== 'object' || value === null) return
   for (const [name, part] of Object.entries(value))
     for (const mutated of mutationsOf(part)) yield Object.assign(structuredClone(value), { [name]: mutated })

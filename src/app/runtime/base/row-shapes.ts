@@ -2,7 +2,7 @@
  * Checks the rows that an app's hosts write, and that runners, the console and the CLI read for all apps at once. These
  * readers are trusted more than the app (decision 0232).
  */
-import { keyToJson } from '../../../client/data/key-json.js'
+import { encodeKey } from '../../../client/data/keys.js'
 import type { Entry, Holdfast } from '../../../client/types.js'
 import {
   countUpTo,
@@ -18,6 +18,7 @@ import {
   withFields,
 } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { formatKey } from '../../../common/base/format-key.js'
 import { quoteForShell } from '../../../common/base/shell.js'
 import { SHARDS_MAX } from '../../model/entity/definition.js'
 import type { RowKey } from '../../model/entity/rows.js'
@@ -75,7 +76,7 @@ export const isIndexCatalog = withFields({
 export class MalformedRowError extends HoldfastError {
   constructor(key: Entry['key']) {
     // The writer has chosen the key. With a backtick, it could make the advice show a command of its own.
-    const json = JSON.stringify(keyToJson(key)).replaceAll('`', '\\u0060')
+    const json = formatKey(encodeKey(key)).replaceAll('`', '\\u0060')
     const command = `holdfast delete ${quoteForShell(json)}`
     const advice = 'Find out who has written it, and then restart the app or deploy it again'
     super('DATA_LOSS', `a row is malformed; delete it with \`${command}\`. ${advice}`)
