@@ -3,6 +3,7 @@ import { subtle } from 'node:crypto'
 import {
   cpSync,
   existsSync,
+  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -39,6 +40,7 @@ let original: string
 
 const backup = (line: string) => new CliHarness(connect).run(['backup', ...line.trim().split(/ +/)])
 const online = () => `-e ${endpoint} --timeout 1m`
+const newFolder = () => mkdtempSync(join(folder, 'case-'))
 const filesIn = (location: string) => readdirSync(location, { recursive: true, encoding: 'utf8' }).sort()
 const failure = (message: RegExp) => ({ exit: 5, err: expect.stringMatching(message) })
 
@@ -52,8 +54,8 @@ async function succeeds(line: string): Promise<string> {
   return out
 }
 
-async function copyOf(location: string): Promise<string> {
-  const copy = await fixture.folder()
+function copyOf(location: string): string {
+  const copy = newFolder()
   cpSync(location, copy, { recursive: true })
   return copy
 }
@@ -110,14 +112,14 @@ describe('an encrypted location', () => {
   })
 
   it('can be moved, and tolerates unrelated files', async () => {
-    const location = await copyOf(original)
+    const location = copyOf(original)
     writeFileSync(join(location, 'manifests/.DS_Store'), '')
-    const restored = await backup(`restore ${location} --backup-key ${key} --data-dir ${await fixture.folder()}`)
+    const restored = await backup(`restore ${location} --backup-key ${key} --data-dir ${newFolder()}`)
     expect(restored).toMatchObject({ exit: 0, out: expect.stringContaining('verified 2 rows'), err: '' })
   })
 
   it('is pruned, with the leftovers of interrupted writes', async () => {
-    const location = await copyOf(original)
+    const location = copyOf(original)
     writeFileSync(`${find(location, /values/)}.tmp`, '')
     const oldFiles = filesIn(location).filter((name) => name.includes('/'))
     const backUpAndPrune = async () => {
@@ -130,7 +132,7 @@ describe('an encrypted location', () => {
   })
 
   it('gets a full backup if the last one fails authentication', async () => {
-    const location = await copyOf(original)
+    const location = copyOf(original)
     truncateSync(find(location, /incremental.*json/), 100)
     expect(await succeeds(`create ${location} --backup-key ${key} ${online()}`)).toContain('full backup')
   })
@@ -151,7 +153,7 @@ describe('an encrypted location', () => {
 
 describe('verify and restore refuse', () => {
   async function expectRefused(location: string, message: RegExp): Promise<void> {
-    const dataDir = await fixture.folder()
+    const dataDir = newFolder()
     for (const command of ['verify', `restore --data-dir ${dataDir}`])
       expect(await backup(`${command} ${location} --backup-key ${key}`)).toMatchObject(failure(message))
     // No node starts on a directory with this marker.
@@ -173,7 +175,7 @@ describe('verify and restore refuse', () => {
       ['swapped for that of another backup', (file, sibling) => cpSync(sibling, file)],
       ['swapped for an unencrypted one', (file) => cpSync(find(OLD_BACKUP, new RegExp(kind)), file)],
     ])('that was %s', async (_, attack) => {
-      const location = await copyOf(original)
+      const location = copyOf(original)
       const file = find(location, new RegExp(`full.*${kind}`))
       attack(file, find(location, new RegExp(`incremental.*${kind}`)))
       await expectRefused(location, new RegExp(`${basename(file)} fails authentication`))
@@ -193,7 +195,7 @@ describe('verify and restore refuse', () => {
     ['a forged time', (at) => writeFileSync(manifestIn(at).replace('.json', '.1000.time'), ''), /renamed or forged/],
     ['an unencrypted backup among the others', (at) => cpSync(OLD_BACKUP, at, { recursive: true }), /is not encrypted/],
   ])('%s', async (_, attack, message) => {
-    const location = await copyOf(original)
+    const location = copyOf(original)
     attack(location)
     await expectRefused(location, message)
   })
@@ -215,15 +217,15 @@ describe.each([
     'restore-data --prefix customers/ CLUSTER',
   ])('%s fails, and leaves the location alone', async (template) => {
     const { source, flag } = setup()
-    const location = await copyOf(source)
-    const command = template.replace('CLUSTER', online()).replace('FOLDER', await fixture.folder())
+    const location = copyOf(source)
+    const command = template.replace('CLUSTER', online()).replace('FOLDER', newFolder())
     expect(await backup(`${command} ${location} ${flag}`)).toMatchObject(failure(message))
     expect(filesIn(location)).toEqual(filesIn(source))
   })
 })
 
 it('a backup of 0.4.0 is restored without a key, with a warning', async () => {
-  const restored = await backup(`restore ${OLD_BACKUP} --data-dir ${await fixture.folder()}`)
+  const restored = await backup(`restore ${OLD_BACKUP} --data-dir ${newFolder()}`)
   expect(restored).toMatchObject({ exit: 0, err: expect.stringContaining('warning: without --backup-key') })
 })
 
@@ -246,7 +248,7 @@ describe('a key', () => {
   ])('is required if its variable is %s', async (_, value, message) => {
     vi.stubEnv('HOLDFAST_BACKUP_KEY', value())
     onTestFinished(() => void vi.unstubAllEnvs())
-    const location = await fixture.folder()
+    const location = newFolder()
     const { err } = await backup(`create ${location} ${online()}`)
     expect(err).toMatch(message)
     expect(err).not.toMatch(/[0-9a-f]{64}/)
