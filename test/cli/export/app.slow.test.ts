@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import * as shop from '../../../examples/shop/app.js'
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
 import { createApp, entity } from '../../../src/app/index.js'
@@ -8,6 +8,7 @@ import { keys } from '../../../src/app/model/entity/rows.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
 import { guide } from '../../deploy/lifecycle/guides.js'
 import { ProjectFolder } from '../../support/project-folder.js'
+import { WAIT } from '../../support/wait.js'
 import { CliProcess } from '../cli-process.js'
 import { CliHarness } from '../harness.js'
 import { queryFolder, queryOfGuide } from './duckdb.js'
@@ -51,7 +52,7 @@ async function runShop(): Promise<void> {
   }
   const open = await place('cy', 'cy/1')
   await Promise.all([buy('ann', 'ann/1'), buy('ann', 'ann/2'), buy('bob', 'bob/1')])
-  await expect.poll(async () => (await open.graph()).nodes.map(({ type }) => type)).toContain('signal')
+  await vi.waitUntil(async () => (await open.graph()).nodes.some(({ type }) => type === 'signal'), WAIT)
   await app.close()
 }
 

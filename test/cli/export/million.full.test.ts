@@ -11,7 +11,7 @@ import { ProjectFolder } from '../../support/project-folder.js'
 import { CliProcess } from '../cli-process.js'
 import { queryFolder } from './duckdb.js'
 
-const ENTITIES = 20_000
+const ENTITIES = 1_000_000
 const ENTITIES_PER_BATCH = 400
 const WRITERS = 4
 const HEAP_MIB = 64
@@ -66,7 +66,9 @@ function startLoad(app: App) {
   return { acknowledged, stop }
 }
 
-it(`exports ${ENTITIES} entities under load as of one moment, with a heap of ${HEAP_MIB} MiB`, async () => {
+it(`exports ${ENTITIES} entities under load as of one moment, with a heap of ${HEAP_MIB} MiB`, {
+  timeout: 1_800_000,
+}, async () => {
   const home = new ProjectFolder()
   onTestFinished(() => home.remove())
   const cluster = await ProcessCluster.start({ nodes: 1, onCreated: (made) => onTestFinished(() => made.stop()) })
