@@ -39,11 +39,12 @@ prepare_machine() {
   command -v nft >/dev/null || missing+=(nftables)
   command -v promtool >/dev/null || missing+=(prometheus)
   compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime)
-  # Only the full tier builds the container image, and runs PostgreSQL.
+  # Only the full tier builds the container image, boots machines and runs PostgreSQL.
   if [ "${0##*/}" = full ]; then
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
     command -v buildah >/dev/null || missing+=(buildah)
     command -v debootstrap >/dev/null || missing+=(debootstrap)
+    command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
     [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
   fi
   if [ "${#missing[@]}" -gt 0 ]; then

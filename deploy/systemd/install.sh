@@ -39,7 +39,7 @@ if [ ! -e /etc/holdfast-runner/secrets.key ]; then
   install -m 640 -g holdfast-runner secrets.key /etc/holdfast-runner
 fi
 if [ ! -e /etc/holdfast/holdfast.yaml ]; then
-  sed -e "s/listen: .*:/listen: $address:/" -e "s/^join: .*/join: [${machines//,/:7500, }:7500]/" \
+  sed -e "s/: 10.0.0.1:/: $address:/" -e "s/^join: .*/join: [${machines//,/:7500, }:7500]/" \
     "$templates/holdfast.yaml" >/etc/holdfast/holdfast.yaml
 fi
 if [ ! -e /etc/holdfast-runner/runner.env ]; then
@@ -49,3 +49,10 @@ fi
 
 install -m 644 -t /etc/systemd/system "$templates"/*.service "$templates"/*.timer
 systemctl enable --now holdfast holdfast-runner
+
+# systemd does not wait for the node, and `holdfast init` needs all of them.
+for _ in {1..30}; do
+  timeout 1 bash -c ": <>/dev/tcp/$address/7400" 2>/dev/null && exit
+  sleep 1
+done
+fail "the node does not listen on $address:7400; see journalctl --unit holdfast"

@@ -16,20 +16,20 @@ export async function outputOf(program: string, ...args: string[]): Promise<stri
   return stdout.trim()
 }
 
-/** Fills `rootfs` with the Debian release that the Dockerfile names, and with this machine's Node.js and npm. */
-export async function installBase(rootfs: string): Promise<void> {
-  await installDebian(rootfs)
+/** Fills `rootfs` with the Debian release that the Dockerfile names, `packages`, and this machine's Node.js and npm. */
+export async function installBase(rootfs: string, packages: readonly string[] = []): Promise<void> {
+  await installDebian(rootfs, packages)
   const npmCli = realpathSync(await outputOf('which', 'npm'))
   cpSync(process.execPath, join(rootfs, 'usr/local/bin/node'))
   cpSync(dirname(dirname(npmCli)), join(rootfs, 'usr/local/lib/node_modules/npm'), { recursive: true })
   symlinkSync('../lib/node_modules/npm/bin/npm-cli.js', join(rootfs, 'usr/local/bin/npm'))
 }
 
-async function installDebian(rootfs: string): Promise<void> {
+async function installDebian(rootfs: string, packages: readonly string[]): Promise<void> {
   const release = /^ARG BASE=.*-(\w+)-slim$/m.exec(readDeployFile('Dockerfile'))?.[1]
   if (release === undefined) throw new Error('BASE in deploy/Dockerfile does not name a Debian release')
   const mirror = await debianMirror()
-  const archive = join(CACHE, `${encodeURIComponent([release, process.arch, ...mirror].join('-'))}.tar`)
+  const archive = join(CACHE, `${encodeURIComponent([release, process.arch, ...packages, ...mirror].join('-'))}.tar`)
   if (existsSync(archive)) {
     await outputOf('tar', '--numeric-owner', '-xf', archive, '-C', rootfs)
     return
@@ -41,6 +41,7 @@ async function installDebian(rootfs: string): Promise<void> {
     'debootstrap',
     '--variant=minbase',
     '--force-check-gpg',
+    ...(packages.length > 0 ? [`--include=${packages.join(',')}`] : []),
     release,
     rootfs,
     ...mirror,

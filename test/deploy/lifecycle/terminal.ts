@@ -13,6 +13,8 @@ interface TerminalOptions {
   readonly env: NodeJS.ProcessEnv
   /** The file that gets every command and its output. */
   readonly log: string
+  /** A command prefix that takes the shell to another machine. */
+  readonly login?: readonly string[]
 }
 
 /** A shell that remembers its directory, exports and functions. A script stops at the first command that fails. */
@@ -48,9 +50,9 @@ export class Terminal {
   }
 
   #spawn(prefix: readonly string[], script: string) {
-    const { cwd, env, log } = this.#options
+    const { cwd, env, log, login = [] } = this.#options
     appendFileSync(log, `\n${new Date().toISOString()} $ ${script}\n`)
-    const command = [...prefix, 'bash', '-eo', 'pipefail', '-c', [...this.#profile, script].join('\n')]
+    const command = [...prefix, ...login, 'bash', '-eo', 'pipefail', '-c', [...this.#profile, script].join('\n')]
     const child = spawn('env', command, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     this.#profile.push(...(script.match(LASTING) ?? []))
     this.#running.add(child)

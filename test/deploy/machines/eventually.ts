@@ -1,0 +1,16 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+
+const TIMEOUT_MS = 60_000
+
+/** Repeats `check` until it no longer throws. Unlike `vi.waitFor`, this also works in a script. */
+export async function eventually<T>(check: () => T | Promise<T>, intervalMs = 250): Promise<T> {
+  const deadlineMs = performance.now() + TIMEOUT_MS
+  for (;;) {
+    try {
+      return await check()
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw error
+    }
+    await sleep(intervalMs)
+  }
+}
