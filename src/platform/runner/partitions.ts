@@ -19,6 +19,9 @@ export function stopPartitionedHosts(plan: Plan, runners: RunnerViews): Plan {
     .filter((name) => cuts(name) > 0)
     .reverse()
     .sort((a, b) => cuts(b) - cuts(a) || reports(b) - reports(a))
+  // Reports arrive one by one, so the other side may just have lost its hosts. Wait until their replacements are ready.
+  const serving = plan.hosts.filter(({ phase, runner }) => phase === 'ready' && used.includes(runner))
+  if (serving.length > 0 && serving.every(({ runner }) => runner === worst)) return plan
   return stopHosts(
     plan,
     plan.hosts.filter(({ runner }) => runner === worst),

@@ -47,7 +47,7 @@ export class MachineNetwork {
     }
   }
 
-  /** The kernel answers a probe even if the runner is paused. */
+  /** Unlike a real runner, a paused one answers here, so that only its expiry reveals it. */
   probe(from: Machine, address: string, onAccepted: () => void): void {
     const to = this.machines.get(address)!
     this.#network.datagram(from.name, to.name, () => {
