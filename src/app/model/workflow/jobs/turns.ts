@@ -136,6 +136,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(turn.closedUpdates && { closedUpdates: turn.closedUpdates }),
     ...(warnings && { warnings }),
     ...(ending && { ending }),
+    ...(turn.ignoresLateSignals && { ignoresLateSignals: true }),
     ...(isCleaningUp && { isCleaningUp }),
     ...(isListenerUpdate && { isListenerUpdate }),
   }

@@ -78,6 +78,8 @@ export interface TurnActions {
   published?: PublishedValue[]
   warnings?: string[]
   ending?: Ending
+  /** A replay ends in the same way without the signals that handlers have taken during the last step. */
+  ignoresLateSignals?: true
   /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
   isCleaningUp?: true
   /** The turn has delivered nothing and run no code. It only opens and closes the steps that listen for handlers. */

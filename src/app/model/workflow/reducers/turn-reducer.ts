@@ -42,6 +42,7 @@ export interface TurnEvent
     | 'published'
     | 'warnings'
     | 'ending'
+    | 'ignoresLateSignals'
     | 'isCleaningUp'
     | 'isListenerUpdate'
   > {

@@ -175,6 +175,8 @@ export class Execution implements ContextTarget {
   readonly causes = new StepCauses()
   readonly handlers: Handlers
   readonly listeners = new Listeners()
+  /** The listeners that have taken a signal during a step, since the function last asked for one (decision 0225). */
+  readonly lateListeners = new Set<string>()
   readonly patches: Patches
   readonly publications: Publications
   readonly #call: FunctionCall
@@ -526,6 +528,7 @@ export class Execution implements ContextTarget {
   #endTurn(turn: TurnActions): void {
     if (this.#isLive) this.conditions.addSteps()
     this.#watcher?.endTurn()
+    if (this.lateListeners.size > 0 && turn.steps.length > 0) this.lateListeners.clear()
     if (this.#recorded === null) this.#updateListeners()
     if (this.#continuation !== null && this.ending !== this.#continuation && this.ending?.type !== 'failed')
       this.#misuse('the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)')
@@ -708,6 +711,7 @@ export class Execution implements ContextTarget {
     const schema = update === undefined ? signals?.get(message.name) : updates?.get(message.name)?.input
     const data = this.#parse(what, schema, value, origin)
     if (this.fault !== null) return
+    if (update === undefined && this.#open.hasActions) this.lateListeners.add(step)
     const isNew = this.#recorded === null && !isRedelivery
     if (isNew && this.handlers.maybeRefuse(message, data)) this.#mark(SKIPPED_MARK, true)
     else this.handlers.deliver(message, data)

@@ -30,7 +30,15 @@ import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { isCancellation } from './handlers.js'
 import { hiddenSignalFault } from './queued-signals.js'
-import { findHiddenHandlers, mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
+import {
+  findHiddenHandlers,
+  ignoresLateSignals,
+  mayReplayOtherwise,
+  repairOf,
+  replay,
+  replayTurns,
+  verifyEnding,
+} from './replay.js'
 import type { DeliveredOutcome } from './step-causes.js'
 
 /** A report takes no further turn once its turns have this size. */
@@ -53,6 +61,12 @@ const LARGE_VALUES_CACHE_SHARE = 1 / 4
  * the result of an inline step (`ctx.step`), which the run has not recorded yet.
  */
 type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
+
+interface LiveTurn {
+  readonly at: number
+  readonly actions: TurnActions
+  readonly outcome: JournalOutcome | undefined
+}
 
 /** What a function's current job lends to its `JournaledExecution`. */
 export interface JobLink {
@@ -173,7 +187,7 @@ export class JournaledExecution {
       return [{ at: nowMs(), ...listenerUpdate }]
     }
     const reports: TurnReport[] = []
-    const taken: JournalTurn[] = []
+    const taken: LiveTurn[] = []
     let bytes = 0
     // Once a turn has taken a signal, or has opened or closed a wait, only the run knows which signal is next. No
     // further signal is delivered then, until the run has replied.
@@ -201,11 +215,8 @@ export class JournaledExecution {
       if (this.isSpoiled) break
       if (actions === undefined || execution.fault !== null) break
       const at = execution.nowMs
-      // In development, the function's ending counts only if a replay of all its turns ends in the same way.
-      if (this.#ports.checksReplay) {
-        taken.push({ ...journalTurnOf(at, actions), ...(outcome && { outcome }) })
-        if (actions.ending !== undefined && !(await this.#verify(taken))) break
-      }
+      taken.push({ at, actions, outcome })
+      if (actions.ending !== undefined && !(await this.#checkEnding(taken))) break
       if (execution.outgoing.pending.length > 0) await this.#storePending()
       reports.push({
         at,
@@ -232,15 +243,22 @@ export class JournaledExecution {
   }
 
   /**
-   * Replays the committed turns, and then the given ones, of which the last ends the function. Returns whether the
-   * replay ends in the same way as the live execution.
+   * Returns whether the last of these turns, which ends the function, counts. In development, a replay of all turns must
+   * end in the same way. Also marks that turn if it does not depend on late signals.
    */
-  async #verify(uncommitted: readonly JournalTurn[]): Promise<boolean> {
+  async #checkEnding(uncommitted: readonly LiveTurn[]): Promise<boolean> {
     const execution = this.#execution
+    const ending = execution.ending!
+    const hasLateSignals = execution.lateListeners.size > 0 && ending.type !== 'continued'
+    if (!hasLateSignals && !this.#ports.checksReplay) return true
     const committed = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
-    const round = { turns: [...committed, ...uncommitted], ending: execution.ending! }
-    const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
-    execution.fault ??= fault ?? null
+    const turns = [...committed, ...uncommitted.map(toJournalTurn)]
+    await this.#runUserCode(async () => {
+      if (hasLateSignals && (await ignoresLateSignals(this.#call, { execution, turns }, this.#pause)))
+        uncommitted.at(-1)!.actions.ignoresLateSignals = true
+      const fault = this.#ports.checksReplay ? await verifyEnding(this.#call, { turns, ending }, this.#pause) : null
+      execution.fault ??= fault
+    })
     return execution.fault === null
   }
 
@@ -368,6 +386,10 @@ export class JournaledExecution {
 
   /** Lets the event loop run during a long replay. */
   readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+}
+
+function toJournalTurn({ at, actions, outcome }: LiveTurn): JournalTurn {
+  return { ...journalTurnOf(at, actions), ...(outcome && { outcome }) }
 }
 
 function nameOf(key: ValueKey): string {

@@ -51,6 +51,11 @@ export class OpenSteps {
     return this.#listeners.size > 0
   }
 
+  get hasActions(): boolean {
+    for (const { spec } of this.#byName.values()) if (isAction(spec)) return true
+    return false
+  }
+
   get size(): number {
     return this.#byName.size
   }

@@ -142,6 +142,20 @@ export async function verifyEnding(
   return null
 }
 
+/** Whether the function would have ended in the same way, had its late listeners received nothing (decision 0225). */
+export async function ignoresLateSignals(
+  call: FunctionCall,
+  { execution, turns }: { execution: Execution; turns: readonly JournalTurn[] },
+  pause: Pause,
+): Promise<boolean> {
+  const withoutSignals = turns.map((turn) => {
+    const { outcome, ...withoutOutcome } = turn
+    return outcome !== undefined && execution.lateListeners.has(outcome.step) ? withoutOutcome : turn
+  })
+  const { fault, ending } = await replay(call, withoutSignals, pause)
+  return fault === null && ending !== null && isEqualValue(ending.value, execution.ending?.value)
+}
+
 /**
  * Finds out how the failure of a step, which the function has thrown, can be taken back so that a retry helps. Returns
  * null if it cannot.

@@ -24,7 +24,7 @@ function withDebounce(finish: Finish, body: (fixture: Fixture) => Promise<void>)
     const items: unknown[] = []
     const removeHandler = ctx.onSignal('item', (item) => items.push(item))
     await ctx.sleep('quiet', '1s')
-    await finish(ctx, items, removeHandler)
+    return finish(ctx, items, removeHandler)
   })
   const start = async (scenario: Scenario) => {
     const { app, cluster } = scenario
@@ -41,6 +41,7 @@ function withDebounce(finish: Finish, body: (fixture: Fixture) => Promise<void>)
 describe('the signals that a handler takes during a step', () => {
   it.each<[string, Finish]>([
     ['returns after that step', mailAll],
+    ['returns a constant', (ctx, items) => ctx.child(mail, items).then(() => 'sent')],
     [
       'races that step against a deadline',
       (ctx, items) =>
@@ -72,6 +73,51 @@ describe('the signals that a handler takes during a step', () => {
       expect(await mailed()).toEqual([1, 2, 3])
     }),
   )
+
+  it.each<[string, Finish]>([
+    ['its result', (ctx, items) => ctx.child(mail, items).then(() => items.length)],
+    [
+      'its decision to return',
+      async (ctx, items) => {
+        do await ctx.child(mail, items)
+        while (!items.includes(2))
+      },
+    ],
+  ])('are listed and not passed on, if the function has used them for %s', (_, finish) =>
+    withDebounce(finish, async ({ app, send, mailed }) => {
+      await send(2)
+      expect([await mailed(), await shownSignalsOf(app.getRun('digest', 'ann'))]).toEqual([[1], [2]])
+    }),
+  )
+
+  it('are billed once by an inline step that reads them late', () => {
+    const billed: unknown[] = []
+    let release = () => {}
+    const released = new Promise<void>((resolve) => (release = resolve))
+    return withDebounce(
+      (ctx, items) => ctx.step('bill', () => released.then(() => void billed.push(...items))),
+      async ({ app, cluster, send, mailed }) => {
+        await send(2)
+        await cluster.clock.sleep('1s')
+        release()
+        await mailed()
+        expect(billed).toEqual([1, 2])
+        expect(String((await app.getRun('digest', 'ann').graph()).warnings)).toMatch(/item.*not passed on/)
+      },
+    )
+  })
+
+  it('are not passed on if an update may have returned them', () =>
+    withDebounce(
+      (ctx, items) => {
+        ctx.onUpdate('take', () => items.splice(0))
+        return ctx.child(mail, items.splice(0))
+      },
+      async ({ app, send, mailed }) => {
+        await send(2)
+        expect([await app.getRun('digest', 'ann').update('take'), await mailed()]).toEqual([[2], [1]])
+      },
+    ))
 
   it('give the run a warning if only further steps follow, which may not use them', () =>
     withDebounce(
