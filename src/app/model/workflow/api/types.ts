@@ -699,6 +699,8 @@ export interface JournalStep {
   readonly hash?: string
   /** A hash of the `subject` of an inline step, or of the `id` of a child. It is compared if both steps have one. */
   readonly subjectHash?: string
+  /** The step is a map with `collect: false`. */
+  readonly dropsResults?: true
   /** For a compensation, the name of the step that it undoes. */
   readonly compensates?: string
 }

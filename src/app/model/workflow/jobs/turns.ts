@@ -83,6 +83,7 @@ export function journalTurnOf(
       type: spec.type as JournalTurn['steps'][number]['type'],
       ...(hash && { hash }),
       ...(subjectHash && { subjectHash }),
+      ...(spec.collect === false && { dropsResults: true }),
       ...(spec.isTransaction && { isTransaction: true }),
       ...(spec.compensates !== undefined && { compensates: steps[spec.compensates]!.name }),
     })),

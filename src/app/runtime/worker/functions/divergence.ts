@@ -22,7 +22,11 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
   const missing = stepsNotIn(replayed, recorded)
   const added = stepsNotIn(recorded, replayed)
   if (missing.length + added.length === 0 && recorded.ending === replayed.ending)
-    return differenceInSubjects(recorded, replayed) ?? differenceInEndedSteps(recorded, replayed)
+    return (
+      differenceInSubjects(recorded, replayed) ??
+      differenceInMaps(recorded, replayed) ??
+      differenceInEndedSteps(recorded, replayed)
+    )
   const isSameEnding = recorded.ending === replayed.ending
   const hasOtherArguments = (step: JournalStep) => missing.some((other) => describe(other) === describe(step))
   const before = listOf(missing.map(describe), isSameEnding ? undefined : recorded.ending)
@@ -59,7 +63,7 @@ export function missingTimeout(step: string): string {
 }
 
 /** Builds the message for a map that has dropped the results which the code now expects. */
-export function missingResults(step: string): string {
+function missingResults(step: string): string {
   const advice = 'Roll back, or guard the change with ctx.patched'
   return `the function has diverged: the map ${step} ran with collect: false, but the code expects its results. ${advice}`
 }
@@ -92,6 +96,12 @@ function differenceInSubjects(recorded: JournalTurn, replayed: JournalTurn): str
     return divergence(recorded, `the journal has ${describe(step)}, but the code asks for ${now}`)
   }
   return null
+}
+
+function differenceInMaps(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const isCollected = (name: string) => replayed.steps.some((step) => step.name === name && !step.dropsResults)
+  const map = recorded.steps.find(({ name, dropsResults }) => dropsResults && isCollected(name))
+  return map === undefined ? null : missingResults(map.name)
 }
 
 /** The turns must also cancel the same steps, find the same conditions to hold, and reject the same updates. */

@@ -49,14 +49,7 @@ import { type CallStack, callStackOf } from './call-stack.js'
 import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
 import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
-import {
-  divergence,
-  divergenceOf,
-  invalidStoredValue,
-  missingHandler,
-  missingResults,
-  missingTimeout,
-} from './divergence.js'
+import { divergence, divergenceOf, invalidStoredValue, missingHandler, missingTimeout } from './divergence.js'
 import { type Callbacks, type HandlerSpec, Handlers, isCancellation, type Message } from './handlers.js'
 import { Listeners, messageNameOf } from './listeners.js'
 import { afterMicrotasks } from './microtasks.js'
@@ -724,7 +717,7 @@ export class Execution implements ContextTarget {
   }
 
   /** Returns the value that the function gets when it awaits a step. */
-  #resolutionOf({ type, target, ms, collect }: NodeSpec, outcome: DeliveredOutcome): unknown {
+  #resolutionOf({ type, target, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
     const { step, bytes, origin } = outcome
     const hasTimedOut = type === 'condition' || (type === 'signal' && bytes === 0)
     if (hasTimedOut && ms === undefined) return this.#diverge(missingTimeout(step))
@@ -734,7 +727,6 @@ export class Execution implements ContextTarget {
       return data === undefined && ms !== undefined ? true : data
     }
     const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
-    if (type === 'map' && collect !== false && value === undefined) return this.#diverge(missingResults(step))
     const schema = this.#resultSchemas.get(step)
     if (schema === undefined) return value
     this.#resultSchemas.delete(step)

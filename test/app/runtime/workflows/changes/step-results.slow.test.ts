@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import { NonRetryableError, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { Wallet, withHost } from '../fixtures.js'
+import { graphWhen, hasStep, Wallet, withHost } from '../fixtures.js'
 
 type Ask = (ctx: WorkflowContext, item: string) => Promise<unknown>
 
@@ -49,4 +49,15 @@ it('a run diverges if the code expects the results that a map has dropped', asyn
   const dropping = orderOf((ctx) => ctx.map(quote, [undefined], { collect: false }))
   const collecting = orderOf((ctx) => ctx.map(quote, [undefined]))
   expect(await replayError(dropping, collecting)).toMatch(/map quote ran with collect: false/)
+})
+
+it('a run goes on after an operator has completed its map without a value', () => {
+  const broken = workflow('broken', { shards: 1 }, () => Promise.reject(new NonRetryableError('no')))
+  const order = orderOf((ctx) => ctx.map(broken, [undefined]), ['pen'])
+  return withHost([order, broken], async ({ app, cluster }) => {
+    const run = await app.start(order)
+    await graphWhen(cluster, run, hasStep('broken', 'stuck'))
+    await run.complete('broken', undefined)
+    expect(await errorOf(run.result())).toBe('no error')
+  })
 })
