@@ -350,7 +350,8 @@ export class Execution implements ContextTarget {
       this.#countStep()
       const stack = this.patches.pending.length > 0 ? callStackOf(this.addStep) : undefined
       const checkedBody = body && this.#withKeyCheck(body)
-      this.#open.add({ name, spec, scope, promise, body: checkedBody, isCancelled: isRefused, stack })
+      const step = { name, spec, scope, promise, body: checkedBody, isCancelled: isRefused, stack }
+      this.#open.add(step, { isReplayed: this.#recorded !== null })
     }
     if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
     this.#actions.steps.push({
@@ -389,7 +390,7 @@ export class Execution implements ContextTarget {
   }
 
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void {
-    this.#open.expectNoWaitFor(spec)
+    this.#open.expectNoWaitFor(spec, { isReplayed: this.#recorded !== null })
     return this.handlers.set(spec, callbacks)
   }
 

@@ -89,9 +89,9 @@ export class OpenSteps {
       .map(({ name }) => name)
   }
 
-  add(step: OpenStep): void {
+  add(step: OpenStep, turn: { isReplayed: boolean }): void {
     if (takesSignals(step) && !step.isCancelled) {
-      this.expectNoWaitFor(step.spec)
+      this.expectNoWaitFor(step.spec, turn)
       this.#listeners.set(addressOfWait(step.spec), step)
     }
     this.#byName.set(step.name, step)
@@ -162,12 +162,15 @@ export class OpenSteps {
    * case shows: a loop races a new wait against a timer each time. A signal that came between two races would go to the
    * old wait, and never be seen.
    */
-  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>): void {
+  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>, { isReplayed }: { isReplayed: boolean }): void {
     const address = addressOfWait(spec)
     const earlier = this.#listeners.get(address)
     const lastReceiver = this.#lastReceivers.get(address)
     if (earlier !== undefined) throw invalid(`an earlier wait for this signal is still open; ${RACE_ADVICE}`)
-    if (lastReceiver?.promise.isIgnored) throw invalid(ignoredSignal(lastReceiver))
+    if (!lastReceiver?.promise.isIgnored) return
+    if (!isReplayed) throw invalid(ignoredSignal(lastReceiver))
+    // Holdfast 0.4 has let the run go on, and what is committed must replay. The signal still counts as unseen.
+    this.#lastReceivers.delete(address)
   }
 }
 
