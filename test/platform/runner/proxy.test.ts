@@ -7,10 +7,10 @@ import type { Runner } from '../../../src/platform/runner/types.js'
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 }
 
-async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number) {
+async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number, address = ANY_PORT) {
   const proxy = new HttpProxy({ httpAddresses }, 'shop', { waitingMax: 1, waitMs, connectionsMax: 10 })
   onTestFinished(() => proxy.close())
-  return { proxy, url: `http://${await proxy.listen(ANY_PORT)}` }
+  return { proxy, url: `http://${await proxy.listen(address)}` }
 }
 
 it('holds a bounded number of connections until a host is up, and skips a dead host', async () => {
@@ -41,4 +41,12 @@ it('says where to look if no host comes up in time', async () => {
   const { url } = await startProxy((_, signal) => once(signal, 'abort').then(() => []), 10)
   const response = await fetch(url)
   expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('holdfast app status shop')])
+})
+
+it('skips a malformed address on a public port', async () => {
+  // This is 127.0.0.1, in a form that the proxy takes for a public name.
+  const seeminglyPublic = { host: '2130706433', port: 0 }
+  const lost = new AbortController().signal
+  const { url } = await startProxy(async () => [{ address: 'nonsense', lost }], 10, seeminglyPublic)
+  expect((await fetch(url)).status).toBe(503)
 })

@@ -124,7 +124,7 @@ export class HttpProxy {
       if (gateways.length === 0) break
       for (const gateway of gateways) {
         // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
-        if (!this.#isLoopback && isLoopback(parseAddress('the address of a host', gateway.address).host)) continue
+        if (!this.#isLoopback && !isOutsideLoopback(gateway)) continue
         const socket = await connectTo(gateway, signal)
         if (socket !== null) return { gateway, socket }
       }
@@ -141,6 +141,15 @@ export class HttpProxy {
     client.once('data', (request) => {
       client.end(request[0] === TLS_HANDSHAKE ? '' : `HTTP/1.1 503 Service Unavailable\r\n${headers}\r\n\r\n${body}`)
     })
+  }
+}
+
+function isOutsideLoopback({ address }: HostGateway): boolean {
+  try {
+    return !isLoopback(parseAddress('the address of a host', address).host)
+  } catch {
+    // The address comes from a row that another runner has written.
+    return false
   }
 }
 
