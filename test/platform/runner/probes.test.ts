@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createProbe, listenForProbes } from '../../../src/platform/runner/node/probes.js'
 
@@ -35,4 +35,17 @@ it('probes stay on a silent connection until one of them is given up', async () 
   probe(address, onLate)
   await expect.poll(() => onLate).toHaveBeenCalled()
   expect(onEarly).not.toHaveBeenCalled()
+})
+
+it('a runner keeps only 64 connections from one address', async () => {
+  const { port, close } = await listenForProbes('127.0.0.1', undefined)
+  onTestFinished(close)
+  const isEchoed = () =>
+    new Promise<boolean>((resolve) => {
+      const socket = connect(port, '127.0.0.1').on('error', () => {})
+      socket.once('data', () => resolve(true)).once('close', () => resolve(false))
+      socket.write('x')
+    })
+  const answers = await Promise.all(Array.from({ length: 70 }, isEchoed))
+  expect(answers.filter(Boolean)).toHaveLength(64)
 })

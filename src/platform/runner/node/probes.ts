@@ -12,6 +12,8 @@ import { dial } from './dial.js'
 const PAYLOAD = new Uint8Array(1_500)
 const IDLE_TIMEOUT_MS = 10_000
 const CONNECTIONS_MAX = 4_096
+/** The port needs no login, so one client must not be able to fill it. Each runner at an address needs one connection. */
+const CONNECTIONS_PER_ADDRESS_MAX = 64
 
 /** Returns a `Probe` with connections of its own. They close when idle, and keep no process alive. */
 export function createProbe(): Probe {
@@ -55,9 +57,12 @@ class ProbeConnection {
 
 /** Echoes the probes of other runners. Its port is one of those of hosts, so that a firewall treats them alike. */
 export async function listenForProbes(host: string, ports: PortRange | undefined) {
-  const sockets = new Set<Socket>()
+  const sockets = new Map<Socket, string | undefined>()
   const server = createServer({ noDelay: true }, (socket) => {
-    sockets.add(socket)
+    const { remoteAddress } = socket
+    const count = [...sockets.values()].filter((address) => address === remoteAddress).length
+    if (count >= CONNECTIONS_PER_ADDRESS_MAX) return void socket.destroy()
+    sockets.set(socket, remoteAddress)
     socket.on('error', () => {}).once('close', () => sockets.delete(socket))
     closeWhenIdle(socket).pipe(socket)
   })
@@ -69,7 +74,7 @@ export async function listenForProbes(host: string, ports: PortRange | undefined
     port: (server.address() as AddressInfo).port,
     close(): void {
       server.close()
-      for (const socket of sockets) socket.destroy()
+      for (const socket of sockets.keys()) socket.destroy()
     },
   }
 }
