@@ -15,7 +15,11 @@ export interface RegistrationId {
   readonly name: string
 }
 
-export type Registration = RunnerRow & RegistrationId
+export interface Registration extends RunnerRow, RegistrationId {
+  /** The runner's `--apps`, by its own account. Unlike `apps`, this entitles it to nothing. */
+  readonly claimedApps: RunnerRow['apps']
+}
+
 /** `version` is that of the heartbeat. */
 export type ReportedRunner = Registration & RunnerHeartbeat & { readonly version: Version }
 
@@ -32,7 +36,7 @@ export async function readRegistrations(db: Holdfast, apps: readonly string[] | 
       const id = parseRunnerKey(key)
       if (id === null || !hasShape(value, isRunnerRow)) continue
       // The key decides which app the runner has, because the nodes have authorized only that.
-      found.push({ ...value, ...id, apps: id.app === null ? value.apps : [id.app] })
+      found.push({ ...value, ...id, apps: id.app === null ? value.apps : [id.app], claimedApps: value.apps })
     }
     return found
   }

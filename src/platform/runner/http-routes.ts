@@ -59,7 +59,8 @@ export class HttpRoutes {
     if (membership.isCutOff || this.#usableHosts(app).length > 0) return false
     const ready = this.#readyHosts(app)
     return (
-      ready.length === 0 || ready.some(({ runner }) => this.prober.isReachable(runner) || membership.isLate(runner))
+      ready.length === 0 ||
+      ready.some(({ runner }) => this.prober.isReachable(runner) || membership.isLate(app, runner))
     )
   }
 
@@ -82,7 +83,7 @@ export class HttpRoutes {
     if (!spec || spec.release === null) return 'the app is not deployed'
     if (spec.isStopped) return 'the app is stopped'
     const ready = this.#readyHosts(app)
-    const reachable = ready.filter((host) => this.#canReach(host))
+    const reachable = ready.filter((host) => this.#canReach(app, host))
     const isServed = this.#ranksOf(app, reachable).some((rank) => rank !== 'wrongCertificate')
     return ready.length === 0 || isServed ? null : `its hosts are unreachable; see \`holdfast app status ${app}\``
   }
@@ -103,15 +104,15 @@ export class HttpRoutes {
     return hosts.filter(({ phase, httpAddress }) => phase === 'ready' && httpAddress !== null)
   }
 
-  #canReach({ runner }: PlannedHost): boolean {
-    return this.#deps.membership.isConfirmed(runner) && this.prober.isReachable(runner)
+  #canReach(app: string, { runner }: PlannedHost): boolean {
+    return this.#deps.membership.isConfirmed(app, runner) && this.prober.isReachable(runner)
   }
 
   #usableHosts(app: string): PlannedHost[] {
     const { membership, apps, runnerViews } = this.#deps
     const state = apps.get(app)
     if (!state?.spec || membership.isCutOff) return []
-    const hosts = state.plan.hosts.filter((host) => this.#canReach(host))
+    const hosts = state.plan.hosts.filter((host) => this.#canReach(app, host))
     return preferredForHttp(state.spec, { ...state.plan, hosts }, runnerViews(app))
   }
 
@@ -139,18 +140,21 @@ export class HttpRoutes {
    * This machine connects to the hosts of an app if it has an HTTP port for it, or one of its hosts. An unreachable runner
    * stays a target after it has lost its hosts, so that it gets no new ones until it has recovered.
    */
-  #probeTargets(): Map<string, string> {
+  #probeTargets(): Map<string, Set<string>> {
     const { membership, apps, httpApps } = this.#deps
     const wanted = new Set(this.prober.unreachable)
     for (const [app, { plan }] of apps) {
       const runners = plan.hosts.map(({ runner }) => runner)
       if (httpApps.includes(app) || runners.includes(membership.name)) for (const runner of runners) wanted.add(runner)
     }
-    // A runner that a backup has brought along belongs to another cluster.
-    const peers = membership.peers.filter(({ name }) => wanted.has(name) && membership.isConfirmed(name))
-    return new Map(
-      peers.flatMap(({ name, probeAddress }) => (probeAddress === undefined ? [] : [[name, probeAddress]])),
-    )
+    const targets = new Map<string, Set<string>>()
+    for (const { name, probeAddress } of membership.confirmedPeers) {
+      if (!wanted.has(name) || probeAddress === undefined) continue
+      const addresses = targets.get(name) ?? new Set<string>()
+      addresses.add(probeAddress)
+      targets.set(name, addresses)
+    }
+    return targets
   }
 }
 

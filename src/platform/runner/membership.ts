@@ -116,9 +116,9 @@ export class Membership {
     return this.#peers.length > 0 && this.unansweredMs >= EXPIRY_MS
   }
 
-  /** The other live runners. */
-  get peers(): readonly RunnerInfo[] {
-    return this.#peers
+  /** The other live runners, without those that a backup has brought along. */
+  get confirmedPeers(): readonly RunnerInfo[] {
+    return this.#peers.filter(({ version }) => versionMs(version) >= this.#joinedMs)
   }
 
   /** Returns the estimated cluster time. */
@@ -139,15 +139,24 @@ export class Membership {
   }
 
   /** Whether a runner has written to this cluster since we joined. One that a backup has brought along has not. */
-  isConfirmed(name: string): boolean {
-    return (
-      name === this.name || this.#peers.some((peer) => peer.name === name && versionMs(peer.version) >= this.#joinedMs)
-    )
+  isConfirmed(app: string, name: string): boolean {
+    return name === this.name || this.#peersNamed(app, name).some(({ version }) => versionMs(version) >= this.#joinedMs)
   }
 
   /** Whether a runner has missed a heartbeat. If it has died, it will be removed within seconds. */
-  isLate(name: string): boolean {
-    return this.#peers.some((peer) => peer.name === name && this.#heartbeatMs - versionMs(peer.version) > RECENT_MS)
+  isLate(app: string, name: string): boolean {
+    return this.#peersNamed(app, name).some(({ version }) => this.#heartbeatMs - versionMs(version) > RECENT_MS)
+  }
+
+  /** Whether a runner of `app` says that it runs `otherApp` too. The rows of `otherApp` could claim that of any runner. */
+  alsoRuns(app: string, name: string, otherApp: string): boolean {
+    if (name === this.name || otherApp === app) return true
+    return this.#peersNamed(app, name).some(({ claimedApps }) => claimedApps?.includes(otherApp) ?? true)
+  }
+
+  /** A name identifies a runner only within an app, because a runner of another app can register under any name. */
+  #peersNamed(app: string, name: string): Peer[] {
+    return this.#peers.filter((peer) => peer.name === name && runsApp(peer, app))
   }
 
   async leave(timeout: number): Promise<void> {

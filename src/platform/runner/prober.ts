@@ -8,8 +8,11 @@ const UNREACHABLE_TICKS = 8
 const PROBE_INTERVAL_TICKS = 2
 
 interface ProberDeps extends Pick<RunnerPorts, 'clock' | 'logger' | 'probe'> {
-  /** Returns the address to probe, by runner. */
-  targets(): ReadonlyMap<string, string>
+  /**
+   * Returns the addresses to probe, by runner. There are several only if a runner of another app has taken its name. One
+   * answer is enough, so that such an impostor cannot make it unreachable.
+   */
+  targets(): ReadonlyMap<string, ReadonlySet<string>>
   /** Called when a runner has become reachable or unreachable. */
   onChange(): void
 }
@@ -55,22 +58,22 @@ export class Prober {
     const targets = this.#deps.targets()
     this.#cancelTimer = targets.size === 0 ? null : this.#deps.clock.setTimer(TICK_MS, () => this.#tick())
     for (const runner of this.#machines.keys()) if (!targets.has(runner)) this.#forget(runner)
-    for (const [runner, address] of targets) this.#tickMachine(runner, address)
+    for (const [runner, addresses] of targets) this.#tickMachine(runner, [...addresses])
   }
 
-  #tickMachine(runner: string, address: string): void {
+  #tickMachine(runner: string, addresses: readonly string[]): void {
     const machine = this.#machines.get(runner) ?? { silentTicks: 0, cancels: [] }
     this.#machines.set(runner, machine)
     machine.silentTicks++
     const { silentTicks, cancels } = machine
     const isInDoubt = silentTicks > PROBE_INTERVAL_TICKS && silentTicks < UNREACHABLE_TICKS
     if (isInDoubt || silentTicks % PROBE_INTERVAL_TICKS === 0)
-      cancels.push(this.#deps.probe(address, () => this.#onAccepted(runner, machine)))
+      for (const address of addresses) cancels.push(this.#deps.probe(address, () => this.#onAccepted(runner, machine)))
     // Giving up replaces the probes' connection. Doing that sooner would hide that the visitors' connections are dead too.
-    if (cancels.length > UNREACHABLE_TICKS) cancels.shift()!()
+    while (cancels.length > UNREACHABLE_TICKS * addresses.length) cancels.shift()!()
     if (silentTicks !== UNREACHABLE_TICKS) return
     const advice = 'check that its machine is up, and that no firewall blocks its --host-ports'
-    this.#deps.logger.log('warn', `the runner ${runner} cannot be reached at ${address}; ${advice}`)
+    this.#deps.logger.log('warn', `the runner ${runner} cannot be reached at ${addresses.join(' or ')}; ${advice}`)
     this.#deps.onChange()
   }
 

@@ -151,10 +151,11 @@ class RunnerImpl implements Runner, ScalerServices {
         .filter(
           (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),
         )
+        .filter((host) => this.membership.alsoRuns(app, name, host.app))
         .reduce((sum, host) => sum + host.memoryMb, 0)
       const freeMb = memoryMb - reservedMb(processes) - unreportedMb
       const own = processes.filter((each) => each.app === app)
-      const isLate = this.membership.isLate(name)
+      const isLate = this.membership.isLate(app, name)
       return [name, { freeMb, isDraining, isLate, joinedAt, unreachable, processes: own }] as const
     })
     return new Map(views)
