@@ -8,6 +8,7 @@ import {
   parseRegistryKey,
   type ShardKey,
 } from '../../src/app/model/entity/rows.js'
+import { checkedValue, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
 import type { IncarnationRow } from '../../src/app/runtime/routing/incarnation.js'
 import { keyGroupsUnder } from '../../src/app/runtime/storage/app-deletion.js'
 import { shardsOf } from '../../src/app/runtime/storage/inspect/lists.js'
@@ -17,7 +18,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import type { Tuple } from '../../src/client/tables/layout.js'
 import type { Snapshot, SnapshotHandle } from '../../src/client/transactions/types.js'
 import { APP_KEY_TAG } from '../../src/common/base/app-keys.js'
-import { notFound } from '../../src/common/base/arguments.js'
+import { formatArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
 import { entityLines } from './entities.js'
@@ -70,10 +71,18 @@ async function appSources(db: Holdfast, snapshot: Snapshot, app: string): Promis
     limiter: null,
   }
   const sources: ExportSource[] = []
-  for await (const { key, value } of snapshot.scan<EntityTypeRow>({ prefix: keys.entityTypes(app) })) {
+  for await (const entry of snapshot.scan({ prefix: keys.entityTypes(app) })) {
+    const value = checkedValue<EntityTypeRow>(entry, isEntityTypeRow)
+    const { name } = parseRegistryKey(entry.key)
+    if (!Object.hasOwn(categories, value.category)) {
+      const problem = `the type ${formatArgument(name)} has the unknown category ${formatArgument(value.category)}`
+      throw new HoldfastError(
+        'FAILED_PRECONDITION',
+        `${problem}; export with the version of Holdfast that the app uses`,
+      )
+    }
     const category = categories[value.category]
     if (category === null) continue
-    const { name } = parseRegistryKey(key)
     const shards = shardsOf({ app, type: name, shards: value.shards })
     sources.push({ name, sections: category.sections, shards: shards.map(category.read) })
   }

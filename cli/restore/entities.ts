@@ -10,11 +10,13 @@ import {
 } from '../../src/app/model/entity/rows.js'
 import { decode } from '../../src/app/model/entity/values.js'
 import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
+import { hasShape, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
 import { readRegistry } from '../../src/app/runtime/routing/registry.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { storedSpan } from '../../src/client/scans/spans.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Key } from '../../src/common/base/ids.js'
 import type { BackupExtract } from '../../src/server/backup/extract.js'
 import type { KeySpan } from '../../src/server/backup/source.js'
@@ -58,7 +60,10 @@ export async function logSpansOf(extract: BackupExtract, selected: EntityPrefix)
   const { app, type, idPrefix } = selected
   const registration = await extract.get(registrationKeyOf(selected))
   if (registration === null) return []
-  const { category, shards } = decode<EntityTypeRow>(registration.value)
+  const row = decode<EntityTypeRow>(registration.value)
+  if (!hasShape(row, isEntityTypeRow))
+    throw new HoldfastError('DATA_LOSS', `the backup has a malformed row for the type ${type}; pass an earlier --at`)
+  const { category, shards } = row
   if (category !== 'entity') return []
   return Array.from({ length: shards }, (_, shard) => {
     // Without its terminator, an encoded string is a prefix of all longer ones. No UTF-8 text has the byte 0xff.

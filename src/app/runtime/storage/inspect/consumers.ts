@@ -22,6 +22,7 @@ import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityTypeRow, keys, parseFailedCommitKey, type ShardKey } from '../../../model/entity/rows.js'
 import { readTail } from '../../base/log.js'
+import { isEntityTypeRow, readChecked } from '../../base/row-shapes.js'
 import { readOrigin, START_POSITION } from '../consumers/source.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
@@ -38,7 +39,7 @@ export async function readConsumer(db: Holdfast, consumer: StoredEntityType & En
 /** Like `readConsumer`, but can also tell lag that needs attention from commits that are about to be consumed. */
 export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityType & EntityTypeRow) {
   const { app, source = '', shards: partitions, retentionHoldMs = null } = consumer
-  const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
+  const { shards } = (await readChecked<EntityTypeRow>(db, keys.entityTypes(app, source), isEntityTypeRow))!.value
   const states = await Promise.all(
     shardsOf(consumer).map((partition) => readPartition(db, partition, source, partitions)),
   )
