@@ -170,7 +170,7 @@ function formatBackup(result: BackupResult): string {
 function listCommand({ terminal }: Context): Command {
   return localCommand('list', {
     summary: 'show the points in time that can be restored',
-    examples: ['holdfast backup list /mnt/backups/shop'],
+    examples: ['holdfast backup list /mnt/backups/shop --backup-key backup.key'],
   })
     .addArgument(locationArgument())
     .addOption(backupKeyOption())
@@ -209,7 +209,7 @@ function verifyCommand({ terminal }: Context): Command {
         const { problems, backups, bytes } = await repository.verify()
         if (problems.length > 0) {
           const advice =
-            'Run `holdfast backup create --full` now. docs/guides/backup.md says how to restore despite a corrupt backup'
+            'Run `holdfast backup create --full` now. To restore despite a corrupt backup, pass an earlier time as --at'
           throw new HoldfastError('DATA_LOSS', [...problems, advice].join('\n'))
         }
         // This throws for a location without backups, which must not pass as verified.
@@ -232,7 +232,7 @@ function pruneCommand({ terminal }: Context): Command {
       details: `
 A full backup is kept as long as a later backup builds on it, so pruning frees space only if you
 create a full backup regularly. The oldest backup that remains is verified before any is deleted.`,
-      examples: ['holdfast backup prune s3://backups/shop --retention 7d'],
+      examples: ['holdfast backup prune s3://backups/shop --backup-key backup.key --retention 7d'],
     })
       .addArgument(locationArgument())
       .addOption(backupKeyOption())

@@ -44,6 +44,7 @@ export type RestorePoint = { readonly version: number } | { readonly ms: number 
  * Selects the backups needed to restore a point in time.
  *
  * @throws HoldfastError NOT_FOUND if no backup covers that point. The message names the nearest restorable ones.
+ * DATA_LOSS if no point is given, and the newest backup cannot be restored.
  */
 export async function planRestore(repository: BackupRepository, point: RestorePoint): Promise<RestorePlan> {
   const catalog = await repository.nonEmptyCatalog()
@@ -60,13 +61,19 @@ export async function planRestore(repository: BackupRepository, point: RestorePo
   }
 }
 
-function versionFor({ restorable, newest, timeline }: BackupCatalog, point: RestorePoint): Version {
+function versionFor({ backups, restorable, newest, timeline }: BackupCatalog, point: RestorePoint): Version {
   if (newest === null)
     throw new HoldfastError(
       'DATA_LOSS',
       'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`',
     )
-  if (point === null) return newest
+  if (point === null) {
+    const last = backups.at(-1)!.to
+    if (last === newest) return newest
+    const problem = `the newest backup, of ${timeline.format(last)}, builds on one that is missing`
+    const advice = `put its files back, or pass --at ${newest} to lose all changes after ${timeline.format(newest)}`
+    throw new HoldfastError('DATA_LOSS', `${problem}; ${advice}`)
+  }
   if ('ms' in point) expectUnambiguous(timeline, point.ms)
   // One millisecond covers many versions. Pick the highest restorable version from `lowest` to `highest`.
   const lowest = 'ms' in point ? nextVersion(timeline.versionAt(point.ms - 1)) : point.version
