@@ -24,7 +24,8 @@ export async function* entityLines(snapshot: Snapshot, shard: ShardKey): AsyncGe
 function eventsOf({ id }: EntityKey, { revision, bytes }: LogRow): object[] {
   const { events = [], timeMs, call } = decode<StoredCommit>(bytes)
   const time = new Date(timeMs)
-  return events.map(([name, data], index) => ({ id, revision, index, time, caller: call?.caller, name, data }))
+  const origin = { caller: call?.caller, user: call?.user }
+  return events.map(([name, data], index) => ({ id, revision, index, time, ...origin, name, data }))
 }
 
 /** Commits store what their events did to the state, so no reducer has to run (decision 0078). */

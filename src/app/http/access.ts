@@ -107,6 +107,11 @@ export class Access {
     return this.#source.ticket.visitor
   }
 
+  /** The user of the cluster who has sent the request, if any. The app's `authenticate` may name another caller. */
+  get user(): string | undefined {
+    return this.#principal?.identity.kind === 'user' ? this.#principal.user : undefined
+  }
+
   /** When the caller's authentication expires, in cluster time. */
   get expiresAtMs(): number {
     return this.#expiresAtMs

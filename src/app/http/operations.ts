@@ -49,8 +49,8 @@ export async function prepareView(
 }
 
 /** Returns a handle that acts in the name of the request's caller. */
-export function callerHandle({ app, access: { caller, visitor } }: OperationContext, type: string, id: string) {
-  const options: AnyHandleOptions = { visitor }
+export function callerHandle({ app, access: { caller, visitor, user } }: OperationContext, type: string, id: string) {
+  const options: AnyHandleOptions = { visitor, gatewayUser: user }
   const handle = app.entity(type, id).withOptions(options)
   return caller === null ? handle : handle.as(caller)
 }

@@ -31,12 +31,14 @@ export interface HandleSettings {
   readonly key: IdempotencyKey | null
   /** Set if the calls are made for a client of the HTTP service, which may be throttled. */
   readonly visitor?: Visitor | undefined
+  /** The user that the gateway has authenticated. A host accepts it only from a process with `host:APP`. */
+  readonly gatewayUser?: string | undefined
   /** Set if the handle comes from the `ctx.app` of a step. */
   readonly stepKeys?: StepKeys | undefined
 }
 
-/** Only the HTTP service sets `visitor`, and only `appForStep` sets `stepKeys`. */
-export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor' | 'stepKeys'>
+/** Only the HTTP service sets `visitor` and `gatewayUser`, and only `appForStep` sets `stepKeys`. */
+export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'stepKeys'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -85,6 +87,7 @@ export class EntityHandle {
       idempotencyKey: 'a string or undefined',
       stepKeys: 'an object or undefined',
       visitor: 'an array or undefined',
+      gatewayUser: 'a string or undefined',
     })
     const before = this.#settings
     const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
@@ -100,6 +103,7 @@ export class EntityHandle {
       isStale,
       key,
       visitor: options.visitor ?? before.visitor,
+      gatewayUser: options.gatewayUser ?? before.gatewayUser,
       stepKeys: options.stepKeys ?? before.stepKeys,
     })
   }
@@ -132,7 +136,7 @@ export class EntityHandle {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key, visitor } = this.#settings
+      const { caller, timeoutMs, key, visitor, gatewayUser } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -151,6 +155,7 @@ export class EntityHandle {
         caller,
         args: this.#encode(values),
         ...(visitor && { visitor }),
+        ...(gatewayUser !== undefined && { user: gatewayUser }),
       }
       // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,
       // because the user's retry has the same id, and would get the cancellation's failure.
