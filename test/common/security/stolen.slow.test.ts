@@ -153,11 +153,11 @@ async function readDisk(): Promise<Buffer> {
 it("a node's disk is enough to forge a user's token, until the password is changed", async () => {
   const disk = (await readDisk()).toString('latin1')
   const key = /\],"key":"([^"]+)"/.exec(disk)![1]!
-  const stamp = /"name":"monitor","roles"[^}]*"stamp":"([^"]+)"/.exec(disk)![1]!
-  const token = signToken({ user: 'monitor', stamp, untilMs: Date.now() + 600_000, app: null }, key)
+  const stamp = /"name":"prometheus","roles"[^}]*"stamp":"([^"]+)"/.exec(disk)![1]!
+  const token = signToken({ user: 'prometheus', stamp, untilMs: Date.now() + 600_000, app: null }, key)
   const { auth } = await fixture.as('client', { token })
-  expect(await auth.whoAmI()).toMatchObject({ user: 'monitor' })
-  await fixture.cli('user-root', 'user put monitor --password generate')
+  expect(await auth.whoAmI()).toMatchObject({ user: 'prometheus' })
+  await fixture.cli('user-root', 'user put prometheus --password generate')
   await expect(auth.whoAmI()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 })
 
