@@ -66,7 +66,7 @@ const smallChanges: Record<string, Change> = {
   'a date changed in place': (s, n) => s.dates.find((date) => +date >= n)?.setTime(n + 7),
   'a new key': (s, n) => Object.assign(s.users, { [`u${n}`]: { id: -0 }, [n]: { id: n } }),
   'a deleted key': (s, n) => delete s.users[`u${n}`],
-  'a spread of an object': (s, n) => set(s, { users: { ...s.users, [`u${n}`]: { id: Number.NaN } } }),
+  'a spread of an object': (s, n) => set(s, { users: { ...s.users, [`u${n}`]: { id: Number.POSITIVE_INFINITY } } }),
   'a change through a descriptor': (s, n) => {
     const descriptor = Object.getOwnPropertyDescriptor(s.users, `u${n}`)
     if (descriptor) (descriptor.value ?? descriptor.get!()).id++
@@ -115,6 +115,14 @@ describe('the delta of a reducer', () => {
     }
     const reducers = fc.array(fc.array(step, { maxLength: 30, size: 'max' }), { maxLength: 4 })
     fc.assert(fc.property(fc.nat(7), reducers, reproduces), { numRuns: 500, seed: 1 })
+  })
+
+  // This is not among the random changes, because a reducer may not store NaN once it has read a missing key.
+  it('carries a NaN that is stored on purpose', () => {
+    const state = stateOf(2)
+    const loaded = cloneValue(state)
+    const delta = deltaOf(state, (s) => set(s, { users: { ...s.users, u0: { id: Number.NaN } } }))
+    expect(expectSameAfter(loaded, delta, state)).toMatchObject({ users: { u0: { id: Number.NaN } } })
   })
 
   it.each(Object.entries(smallChanges))('is small for %s in a large state', (_, change) => {

@@ -286,7 +286,9 @@ class Draft implements DraftAccess, ReducerTrace {
   /** A state may hold NaN. But after a read of a missing field, it is the mark of a forgotten default or migration. */
   #computedNaN(): Error {
     const problem = `${formatPath(this.#path)} would be NaN, after reading ${JSON.stringify(this.#missingKey)}, which the state lacks`
-    return stateError(`${problem}; give it a default with ??, or raise the version and add it in a migration`)
+    return stateError(
+      `${problem}; give it a default with ??, or raise the version and add it in a migration. If NaN is intended, store null`,
+    )
   }
 
   #tooDeep(): Error {
