@@ -18,8 +18,13 @@ const CONNECTIONS_PER_ADDRESS_MAX = 64
 /** Returns a `Probe` with connections of its own. They close when idle, and keep no process alive. */
 export function createProbe(): Probe {
   const connections = new Map<string, ProbeConnection>()
+  const forgetIfClosed = (address: string) => {
+    if (connections.get(address)?.isClosed) connections.delete(address)
+  }
   return (address, onAnswered) => {
-    const connection = connections.get(address) ?? new ProbeConnection(address, () => connections.delete(address))
+    // A socket emits 'close' only some time after it was destroyed.
+    forgetIfClosed(address)
+    const connection = connections.get(address) ?? new ProbeConnection(address, () => forgetIfClosed(address))
     connections.set(address, connection)
     return connection.send(onAnswered)
   }
@@ -34,6 +39,10 @@ class ProbeConnection {
   constructor(address: string, onClose: () => void) {
     this.#socket = closeWhenIdle(dial(address))
     this.#socket.on('data', ({ length }) => this.#onEcho(length)).once('close', onClose)
+  }
+
+  get isClosed(): boolean {
+    return this.#socket.destroyed
   }
 
   /** Giving up on an unanswered probe ends the connection, so that a later probe tries a new one. */
