@@ -56,7 +56,7 @@ export class Principal implements Actor {
 
   /** Whether this caller's commands are audited. Those of every user are, except the app's own (decision 0231). */
   auditsCalls(app: string): boolean {
-    if (this.identity.kind !== 'user') return false
+    if (this.identity.kind === 'anybody') return false
     const permissions = this.identity.permissions()
     return permissions.has('admin') || !permissions.allowsApp('host', app, '*')
   }
@@ -121,7 +121,7 @@ export class Principal implements Actor {
 
   /** Whether a batch is audited. Those of every user are, except what hosts and runners write to do their job. */
   auditsWrites(writes: WriteBody['writes']): boolean {
-    if (this.identity.kind !== 'user') return false
+    if (this.identity.kind === 'anybody') return false
     const permissions = this.identity.permissions()
     return writes.some(({ key }) => !permissions.isRoutineWrite(key))
   }

@@ -3,6 +3,7 @@ import { keys } from '../../../src/app/model/entity/rows.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { AuditLog } from '../../../src/common/access/audit.js'
 import { Permissions } from '../../../src/common/access/permissions.js'
+import { Principal, unrestrictedIdentity } from '../../../src/common/access/principal.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 
 const CALL = { app: 'bank', type: 'account', idHash: 7, command: 'credit', isRepair: false }
@@ -40,4 +41,14 @@ it.each([
   ['view:shop/cart', deployKeys.wake('shop'), true],
 ])('with %s, a write to %j is audited: %s', (permissions, key, isAudited) => {
   expect(!new Permissions(permissions.split(' ')).isRoutineWrite(encodeKey(key))).toBe(isAudited)
+})
+
+it.each([
+  ['node', true],
+  ['user', true],
+  ['anybody', false],
+] as const)('the writes and calls of an unrestricted %s are audited: %s', (kind, isAudited) => {
+  const principal = new Principal(unrestrictedIdentity(kind, 'db-0'), { from: 'here' }, floodedLog().log)
+  expect(principal.auditsWrites([{ kind: 'delete', key: encodeKey('cart') }])).toBe(isAudited)
+  expect(principal.auditsCalls('shop')).toBe(isAudited)
 })

@@ -90,7 +90,7 @@ export class CallerGuard {
     if (request.op !== 'calls') return admitted
     if (isTrusted) {
       const { user, identity } = this.#principal
-      if (!isAudited || identity.kind !== 'user') return admitted
+      if (!isAudited || identity.kind === 'anybody') return admitted
       // A call that a host has forwarded keeps its user.
       return { ...admitted, request: { ...request, calls: request.calls.map((call) => ({ user, ...call })) } }
     }
