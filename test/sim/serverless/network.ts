@@ -51,7 +51,7 @@ export class MachineNetwork {
   probe(from: Machine, address: string, onAccepted: () => void): void {
     const to = this.machines.get(address)!
     this.#network.datagram(from.name, to.name, () => {
-      if (to.process.isAlive) this.#network.datagram(to.name, from.name, onAccepted, true)
+      to.process.enter(() => this.#network.datagram(to.name, from.name, onAccepted, true))
     })
   }
 }
