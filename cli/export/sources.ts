@@ -13,6 +13,8 @@ import type { IncarnationRow } from '../../src/app/runtime/routing/incarnation.j
 import { keyGroupsUnder } from '../../src/app/runtime/storage/app-deletion.js'
 import { shardsOf } from '../../src/app/runtime/storage/inspect/lists.js'
 import { ValueStorage } from '../../src/app/runtime/storage/values/storage.js'
+import { readInSnapshot } from '../../src/client/buckets/download.js'
+import { BucketLayout } from '../../src/client/buckets/layout.js'
 import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
 import type { Holdfast } from '../../src/client/index.js'
 import type { Tuple } from '../../src/client/tables/layout.js'
@@ -62,7 +64,8 @@ export async function findSources(
 }
 
 async function appSources(db: Holdfast, snapshot: Snapshot, app: string): Promise<ExportSource[]> {
-  const runs = new RunExporter(snapshot, new ValueStorage(db, app, snapshot))
+  const values = new ValueStorage(db, app, (prefix, key) => readInSnapshot(snapshot, new BucketLayout(prefix), key))
+  const runs = new RunExporter(snapshot, values)
   const categories: Record<EntityCategory, CategoryExport | null> = {
     entity: { sections: ['states', 'events'], read: (shard) => entityLines(snapshot, shard) },
     workflow: { sections: ['runs', 'steps'], read: (shard) => runs.lines(shard) },

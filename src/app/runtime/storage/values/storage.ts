@@ -7,13 +7,10 @@
  * reference cannot reveal another run's data.
  */
 import { Buffer } from 'node:buffer'
-import { readInSnapshot } from '../../../../client/buckets/download.js'
-import { BucketLayout } from '../../../../client/buckets/layout.js'
 import type { Bucket } from '../../../../client/buckets/types.js'
-import type { Snapshot } from '../../../../client/transactions/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { keys } from '../../../model/entity/rows.js'
+import { keys, type RowKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import { CHILDREN_MAX } from '../../../model/workflow/graphs/graph.js'
 import {
@@ -31,6 +28,9 @@ const LOAD_CONCURRENCY = 8
 /** The options of bucket calls. They transfer much data, and so get a longer timeout than other requests. */
 const CALL = { timeout: 30_000 }
 const MSGPACK_ARRAY_32 = 0xdd
+
+/** Returns the bytes under `key` in the bucket that has this prefix. */
+type BucketReader = (prefix: RowKey, key: ValueKey) => Promise<Uint8Array | undefined>
 
 /** A value that is encoded and has its reference, but may not be stored yet. */
 export interface PendingValue {
@@ -65,13 +65,13 @@ export function encodedArray(items: readonly Uint8Array[]): Uint8Array {
 export class ValueStorage {
   readonly #db: Holdfast
   readonly #app: string
-  readonly #snapshot: Snapshot | undefined
+  readonly #reader: BucketReader | undefined
 
-  /** With `snapshot`, values are loaded as of its version. */
-  constructor(db: Holdfast, app: string, snapshot?: Snapshot) {
+  /** With `reader`, values are loaded through it, for example from a snapshot. */
+  constructor(db: Holdfast, app: string, reader?: BucketReader) {
     this.#db = db
     this.#app = app
-    this.#snapshot = snapshot
+    this.#reader = reader
   }
 
   /**
@@ -146,7 +146,7 @@ export class ValueStorage {
   }
 
   #get([workflow, ...key]: ValueKey): Promise<Uint8Array | undefined> {
-    if (this.#snapshot === undefined) return this.bucketOf(workflow as string).get<Uint8Array>(key, CALL)
-    return readInSnapshot(this.#snapshot, new BucketLayout(keys.largeValues(this.#app, workflow as string)), key)
+    if (this.#reader === undefined) return this.bucketOf(workflow as string).get<Uint8Array>(key, CALL)
+    return this.#reader(keys.largeValues(this.#app, workflow as string), key)
   }
 }
