@@ -1,8 +1,8 @@
 #!/bin/bash
 # Installs and starts a node and a runner on this machine. See docs/guides/production.md.
 #
-# Run it as root, in a folder that has node-db, host-runner, host-APP and secrets.key. When run again, it replaces the
-# certificates and the units, keeps the settings and the key for secrets, and restarts nothing.
+# Run it as root, in a folder that has node-db, host-runner, host-APP, host-saver, secrets.key and backup.key. When run
+# again, it replaces the certificates and the units, keeps the settings and those two keys, and restarts nothing.
 set -euo pipefail
 umask 022
 
@@ -19,9 +19,12 @@ templates=$(dirname "$0")
 [[ $machines =~ ^[0-9.]+(,[0-9.]+)*$ ]] || fail "expected IPv4 addresses with commas between them, got $machines"
 address=$(grep -Fx -m 1 -f <(hostname -I | tr ' ' '\n') <<<"${machines//,/$'\n'}") ||
   fail "this machine has none of the addresses $machines; list it with one of these: $(hostname -I)"
-for file in node-db/tls.key host-runner/tls.key "host-$app/tls.key" secrets.key; do
+for file in node-db/tls.key host-runner/tls.key "host-$app/tls.key" host-saver/tls.key secrets.key backup.key; do
   [ -f "$file" ] || fail "$PWD/$file is missing; copy it from the folder of your certificates"
 done
+settings=/etc/holdfast-runner/runner.env
+[ ! -e $settings ] || grep -qE "^APP_FLAGS=.*--apps[ =]([^ ]*,)?$app([, ]|$)" $settings ||
+  fail "this runner does not run $app; add it to --apps and --http in $settings, run this again, and restart holdfast-runner"
 for program in node holdfast; do
   path=$(PATH=/usr/local/bin:/usr/bin command -v $program) && [[ ! $(realpath "$path") =~ ^/(home|root)/ ]] ||
     fail "services cannot run $program from a home folder or a custom PATH; install it under /usr or /usr/local"
@@ -32,19 +35,27 @@ for user in holdfast holdfast-runner; do
   id $user &>/dev/null || useradd --system --user-group --shell /usr/sbin/nologin $user
 done
 install -D -m 640 -g holdfast -t /etc/holdfast/certs node-db/*
+install -D -m 640 -g holdfast -t /etc/holdfast/saver host-saver/*
 install -D -m 640 -g holdfast-runner -t /etc/holdfast-runner host-runner/*
 install -D -m 640 -g holdfast-runner -t "/etc/holdfast-runner/apps/$app" "host-$app"/*
 
 if [ ! -e /etc/holdfast-runner/secrets.key ]; then
   install -m 640 -g holdfast-runner secrets.key /etc/holdfast-runner
 fi
+if [ ! -e /etc/holdfast/backup.key ]; then
+  install -m 640 -g holdfast backup.key /etc/holdfast
+fi
+if [ ! -e /etc/holdfast/backup.env ]; then
+  install -m 600 /dev/null /etc/holdfast/backup.env
+  printf '%s\n' "HOLDFAST_ENDPOINTS=${machines//,/:7400,}:7400" HOLDFAST_CERTS=/etc/holdfast/saver >/etc/holdfast/backup.env
+fi
 if [ ! -e /etc/holdfast/holdfast.yaml ]; then
   sed -e "s/: 10.0.0.1:/: $address:/" -e "s/^join: .*/join: [${machines//,/:7500, }:7500]/" \
     "$templates/holdfast.yaml" >/etc/holdfast/holdfast.yaml
 fi
-if [ ! -e /etc/holdfast-runner/runner.env ]; then
+if [ ! -e $settings ]; then
   sed -e "s/^ADDRESS=.*/ADDRESS=$address/" -e "s/ENDPOINTS=.*/ENDPOINTS=${machines//,/:7400,}:7400/" -e "s/shop/$app/g" \
-    "$templates/runner.env" >/etc/holdfast-runner/runner.env
+    "$templates/runner.env" >$settings
 fi
 
 install -m 644 -t /etc/systemd/system "$templates"/*.service "$templates"/*.timer

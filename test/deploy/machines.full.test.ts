@@ -55,6 +55,26 @@ describe.skipIf(!canBootMachines)(
         },
       )
 
+      it('refuses to install an app that the runner would not run', async () => {
+        const install = step('3. Start the machines').command('install.sh', { shop: 'blog' })
+        const output = await site.machines[0]!.run(`cp -r host-shop host-blog; ! ${install}`)
+        expect(output).toContain('this runner does not run blog')
+      })
+
+      it('takes encrypted backups', async ({ onTestFinished }) => {
+        const commands = step('6. Start the backups')
+        const machine = site.machines[0]!
+        await site.operator.run(commands.block('user grant'))
+        await machine.run('install -d -o holdfast /mnt/backups')
+        await machine.run(commands.block('systemctl'))
+        onTestFinished(async () => {
+          await machine.run('systemctl disable --now holdfast-backup.timer holdfast-backup-follow')
+        })
+        await machine.run('systemctl start holdfast-backup; systemctl is-active holdfast-backup-follow')
+        const list = 'holdfast backup list /mnt/backups/first --json --backup-key backup.key'
+        expect(JSON.parse(await machine.run(list)).restorable).not.toHaveLength(0)
+      })
+
       it('renews certificates without a failed request', async () => {
         const addresses = ['10.0.0.2:7800', '10.0.0.3:7900', 'shop.example.com:443']
         const serialAt = (address: string) =>
