@@ -41,6 +41,7 @@ const EXPECTED_LINES = [
   /^warn: the function has returned while a branch of it awaits .* unless it has lost a race/,
   // Its step can also fail after the return.
   /^warn: .*: the step .* failed, and the function has returned without handling that/,
+  /^warn: .*: the step .* failed after its round had ended: failed on purpose/,
   LargeValueWorkload.expectedLine,
 ]
 /** Unchanged code must never diverge. */

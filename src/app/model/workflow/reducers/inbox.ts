@@ -139,16 +139,21 @@ export function mustOfferSignals(run: FunctionRun, node: NodeState): boolean {
   return nextMatch(run) !== undefined || hasMissedSignal(run, node)
 }
 
-/** Lets the signals in the inbox overtake the outcome of a step. If that is the timeout of a wait for one, it is revoked. */
+/**
+ * Lets the signals in the inbox overtake the outcome of a step. It revokes the undelivered timeouts of their waits: to the
+ * function those waits are still open, so a later signal must not pass theirs.
+ */
 export function offerSignals(run: FunctionRun, node: NodeState, at: number): void {
   const state = run.function
   const earlierOffers = state.offer?.node === node.number ? state.offer.count : 0
   state.offer = { node: node.number, until: at, count: earlierOffers + 1 }
-  if (!hasMissedSignal(run, node)) return
-  state.ready.splice(state.ready.indexOf(node.number), 1)
-  delete node.delivery
-  setStatus(node, 'pending', at)
-  node.expiredAt = at
+  for (const wait of state.ready.map((number) => nodeAt(run, number))) {
+    if (!hasMissedSignal(run, wait) || wait.outcomeEntry !== undefined || wait.cancelReason !== undefined) continue
+    state.ready.splice(state.ready.indexOf(wait.number), 1)
+    delete wait.delivery
+    setStatus(wait, 'pending', at)
+    wait.expiredAt = at
+  }
 }
 
 /** Whether this is a wait that has timed out, and whose signal has come since. */

@@ -147,3 +147,24 @@ describe('the signals that a handler takes during a step', () => {
       expect(await mailed()).toHaveLength(3)
     }))
 })
+
+it('signals that put off an ending keep their order, even if the wait of the first has just timed out', () => {
+  const poll = workflow('poll', { shards: 1 }, async (ctx) => {
+    const received: unknown[] = []
+    ctx.onSignal('second', (data) => received.push(data))
+    void ctx.waitForSignal('first', { timeout: '3s' }).then((data) => received.push(data))
+    await ctx.sleep('open', '2s')
+    return received
+  })
+  const sendDuringOutage = async ({ app, cluster, hosts }: Scenario) => {
+    const run = await app.start(poll, undefined)
+    await cluster.clock.sleep('1s')
+    hosts[0]!.crash()
+    await cluster.clock.sleep('3s')
+    await hosts[0]!.restart()
+    const local = hosts[0]!.getRun(poll, run.id)
+    await Promise.all([local.signal('first', 1), local.signal('second', 2)])
+    expect(await run.result()).toEqual([1, 2])
+  }
+  return withHost([poll], sendDuringOutage, PRODUCTION)
+})
