@@ -48,7 +48,12 @@ it('a request that claims a tiny quota for a caller does not lock that caller ou
 })
 
 it('a command keeps its quotas if its server lacks the permission host', () => {
-  const server = { user: 'web', requireApp() {}, identity: { permissions: () => ({ allowsApp: () => false }) } }
+  const server = {
+    user: 'web',
+    requireApp() {},
+    auditsCalls: () => false,
+    identity: { permissions: () => ({ allowsApp: () => false }) },
+  }
   const directory = { app: 'shop', entityTypes: new Map([['cart', { category: 'entity' }]]), nowMs: () => 1 }
   const guard = new CallerGuard(server as never, directory as never, appLimits)
   const visitor = ['office', 100, 400] as const
