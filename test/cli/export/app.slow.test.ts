@@ -59,7 +59,7 @@ async function runShop(): Promise<void> {
 /** Registers an app with one entity type, and no entities. */
 async function register(app: string, type: string, shards = 1): Promise<void> {
   await db.put(keys.apps(app), null)
-  await db.put(keys.entityTypes(app, type), { category: 'entity', shards })
+  await db.put(keys.entityTypes(app, type), { category: 'entity', shards, schemaVersion: 1, members: [] })
 }
 
 beforeAll(async () => {
