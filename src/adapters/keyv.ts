@@ -146,9 +146,8 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
     await mapInGroups(rows, (row) => this.#bucket.delete(row))
   }
 
-  /** Iterates over the keys and serialized values of the namespace that have not expired. It throws like `clear`. */
+  /** Iterates over the keys and serialized values of the namespace that have not expired. */
   async *iterator<Value>(): AsyncGenerator<[key: string, value: Value], void> {
-    if (this.#namespaces.size > 1) throw unknownNamespace()
     for await (const { value: item } of this.#bucket.scan<Item>({ prefix: this.#namespacePrefix() })) {
       yield [JSON.parse(item.key), item.value as Value]
     }
