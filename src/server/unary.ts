@@ -217,10 +217,8 @@ export class UnaryService implements UnaryHandler {
     if (existing !== null) return existing
     // Throws unless the node is ready to serve.
     this.#statusOfMember()
-    const connector = new GrpcConnector({ dialer: this.#dialer })
     return new ClientCore({
-      // Without `forward`, because a node gains nothing by using itself as a gateway.
-      connector: { connect: (address, events) => connector.connect(address, events) },
+      connector: new GrpcConnector({ dialer: this.#dialer }),
       endpoints: [this.#endpoint()],
       limits,
       clock: realClock,

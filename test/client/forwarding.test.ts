@@ -10,7 +10,7 @@ const pathWith = (events: ConnectionEvents) => ({ ...events, send: vi.fn(), canc
 type Path = ReturnType<typeof pathWith>
 
 /** A client that has reached node 1 at `gateway`, and is dialling node 2. The lists hold its attempts, latest first. */
-function dialling() {
+function dialling({ gateways = ['gateway'], isPartitioned = (): boolean => false } = {}) {
   const [clock, direct, forwarded] = [new FakeClock(), [] as Path[], [] as Path[]]
   const dial = (paths: Path[], events: ConnectionEvents) => {
     paths.unshift(pathWith(events))
@@ -20,11 +20,14 @@ function dialling() {
     clock,
     connector: { connect: (_, events) => dial(direct, events), forward: (_, __, events) => dial(forwarded, events) },
     targetAt: (address) => (address === 'node 2' ? helloOf(2) : null),
-    gateways: () => ['gateway'],
+    isPartitioned,
+    gateways: () => gateways,
   })
   const events = { onOpen: vi.fn(), onReplies: vi.fn(), onClose: vi.fn() }
-  connector.connect('gateway', { ...events, onOpen() {} })
-  direct.pop()!.onOpen(helloOf(1))
+  for (const gateway of gateways) {
+    connector.connect(gateway, { ...events, onOpen() {} })
+    direct.pop()!.onOpen(helloOf(1))
+  }
   const connect = () => connector.connect('node 2', events)
   return { clock, direct, forwarded, events, connect, connection: connect() }
 }
@@ -67,4 +70,23 @@ it('asks a gateway once a second for a node that is down, and not at all if the 
   connect()
   direct[0]!.onClose(REFUSED)
   expect([forwarded.length, clock.timers]).toEqual([1, 0])
+})
+
+it('keeps the first of two gateways that reaches the node', () => {
+  const { direct, forwarded, connection } = dialling({ gateways: ['near', 'far'] })
+  direct[0]!.onClose(REFUSED)
+  forwarded[0]!.onOpen(helloOf(2))
+  connection.send([{ id: 1 } as Request])
+  expect(forwarded[0]!.send).toHaveBeenCalledOnce()
+  expect(forwarded[1]!.close).toHaveBeenCalledOnce()
+})
+
+it('ends a forwarded connection if its address comes back with another node', () => {
+  const { clock, direct, forwarded, events, connect } = dialling({ isPartitioned: () => true })
+  direct[0]!.onOpen(helloOf(2))
+  connect()
+  clock.advance(200)
+  forwarded[0]!.onOpen(helloOf(2))
+  direct[0]!.onOpen(helloOf(3))
+  expect(events.onClose).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ code: 'UNAVAILABLE' }))
 })

@@ -47,11 +47,11 @@ describe('a node that refuses connections', () => {
   it('is tried sooner when another node names it as a leader, but not every time', () => {
     const node = refused()
     for (let failure = 0; failure < 8; failure++) node.link.connectNow()
-    node.link.resetBackoff()
+    node.link.onLeaderHint()
     expect(pauseOf(node)).toBe(50)
     const before = node.tries()
     for (let word = 0; word < 100; word++) {
-      node.link.resetBackoff()
+      node.link.onLeaderHint()
       node.link.maybeConnect()
     }
     expect(node.tries()).toBe(before)

@@ -377,7 +377,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     for (const { leader } of routes) {
       const link = leader === null ? null : this.#links.forNode(leader)
       if (link === undefined) this.#discovery.refresh()
-      else link?.resetBackoff()
+      else link?.onLeaderHint()
     }
   }
 

@@ -28,6 +28,7 @@ export class FallbackConnection implements ClientConnection {
   #forwarded: ClientConnection | null = null
   /** The path that new requests take, or null until one has opened. */
   #active: ClientConnection | null = null
+  #hello: ServerHello | null = null
   #hasTriedForwarding = false
   #unansweredForwarded = 0
   #directError: Error | null = null
@@ -38,7 +39,7 @@ export class FallbackConnection implements ClientConnection {
     this.#paths = paths
     this.#events = events
     this.#clock = clock
-    this.#cancelTimer = clock.setTimer(DIRECT_HEAD_START_MS, () => this.#dialForwarded())
+    this.#cancelTimer = clock.setTimer(DIRECT_HEAD_START_MS, () => this.#onDirectSlow())
     this.#dialDirect()
   }
 
@@ -70,6 +71,13 @@ export class FallbackConnection implements ClientConnection {
     })
   }
 
+  /** Forwarding may become possible only while the direct attempt hangs, so this repeats until it is. */
+  #onDirectSlow(): void {
+    this.#dialForwarded()
+    if (this.#hasTriedForwarding) return
+    this.#cancelTimer = this.#clock.setTimer(DIRECT_HEAD_START_MS, () => this.#onDirectSlow())
+  }
+
   #onDirectClosed(error: Error): void {
     if (this.#active === this.#direct) return this.#fail(error)
     this.#direct = null
@@ -81,7 +89,6 @@ export class FallbackConnection implements ClientConnection {
   }
 
   #dialForwarded(): void {
-    this.#hasTriedForwarding = true
     this.#forwarded = this.#paths.forwarded({
       ...this.#events,
       onOpen: (hello) => this.#activate(this.#forwarded, hello),
@@ -97,13 +104,17 @@ export class FallbackConnection implements ClientConnection {
         else if (this.#directError !== null) this.#fail(this.#directError)
       },
     })
+    this.#hasTriedForwarding = this.#forwarded !== null
   }
 
   #activate(path: ClientConnection | null, hello: ServerHello): void {
-    const wasOpen = this.#active !== null
+    const earlier = this.#hello
+    if (earlier !== null && (earlier.cluster !== hello.cluster || earlier.node !== hello.node))
+      return this.#fail(new HoldfastError('UNAVAILABLE', `the address no longer leads to node ${earlier.node}`))
+    this.#hello = hello
     this.#active = path
     this.#closeForwardedIfUnused()
-    if (!wasOpen) this.#events.onOpen(hello)
+    if (earlier === null) this.#events.onOpen(hello)
   }
 
   #closeForwardedIfUnused(): void {

@@ -30,6 +30,7 @@ export class LinkPool {
     this.#connector = new ForwardingConnector({
       ...deps,
       targetAt: (address) => this.#forwardingTarget(address),
+      isPartitioned: (address) => this.#byAddress.get(address)?.isPartitioned ?? false,
       gateways: () => {
         // The node may turn out to be at one of the endpoints, which is better than forwarding.
         this.#connectUnidentified()

@@ -84,6 +84,9 @@ export class NodeLink extends WheelTimer implements CallLink {
   #wasOpen = false
   #closedAtMs = 0
   #retryAtMs = 0
+  /** Since when the node has been silent or disconnected, or null while it answers. */
+  #failingSinceMs: number | null = null
+  #leaderHintAtMs = Number.NEGATIVE_INFINITY
 
   constructor(address: string, deps: NodeLinkDeps, owner: LinkOwner) {
     super()
@@ -126,6 +129,18 @@ export class NodeLink extends WheelTimer implements CallLink {
     return this.isUnreachable(nowMs) && (this.#silent || !this.#wasOpen)
   }
 
+  /**
+   * Whether other nodes still name this one as a leader, although it has not answered this client for longer than they
+   * would take to replace a dead one.
+   */
+  get isPartitioned(): boolean {
+    if (this.#failingSinceMs === null) return false
+    const { clock, limits } = this.#deps
+    const electionMs = limits.electionTicksMax * limits.tickMs
+    const isHintRecent = clock.monotonicMs() - this.#leaderHintAtMs < electionMs
+    return isHintRecent && this.#leaderHintAtMs - this.#failingSinceMs > electionMs
+  }
+
   /** Whether a request sent now has a good chance to be answered. */
   isUsable(nowMs: number): boolean {
     if (this.#silent) return false
@@ -142,7 +157,8 @@ export class NodeLink extends WheelTimer implements CallLink {
    * Called when another node names this one as a leader. It is evidently alive, so earlier failures no longer count.
    * Connection attempts still keep the minimum interval.
    */
-  resetBackoff(): void {
+  onLeaderHint(): void {
+    this.#leaderHintAtMs = this.#deps.clock.monotonicMs()
     if (this.state !== 'closed') return
     this.#failures = 0
     this.#retryAtMs = Math.min(this.#retryAtMs, this.#closedAtMs + RECONNECT_BACKOFF.initialMs)
@@ -272,14 +288,14 @@ export class NodeLink extends WheelTimer implements CallLink {
     this.#deps.wheel.disarm(this)
     this.#deps.logger.log('debug', 'connected to a node', { address: this.address, node: hello.node })
     this.state = 'open'
-    this.#silent = false
+    this.#markResponsive()
     this.#failures = 0
     this.lastError = null
     this.flush()
   }
 
   #onReplies(replies: readonly Reply[]): void {
-    this.#silent = false
+    this.#markResponsive()
     for (const reply of replies) {
       const attempt = this.#inFlight.get(reply.id)
       if (attempt === undefined) continue
@@ -298,7 +314,7 @@ export class NodeLink extends WheelTimer implements CallLink {
    */
   #onAlive(): void {
     if (!this.#silent || this.state !== 'open') return
-    this.#silent = false
+    this.#markResponsive()
     if (this.#expectedReplies > 0) this.#restartSilenceTimer(this.#deps.clock.monotonicMs())
   }
 
@@ -322,6 +338,7 @@ export class NodeLink extends WheelTimer implements CallLink {
     this.#silent = false
     this.lastError = asHoldfastError(error)
     this.#closedAtMs = clock.monotonicMs()
+    this.#failingSinceMs ??= this.#closedAtMs
     this.#retryAtMs = this.#closedAtMs + backoffMs(random, this.#failures, RECONNECT_BACKOFF)
     this.#failures++
     wheel.disarm(this)
@@ -349,9 +366,15 @@ export class NodeLink extends WheelTimer implements CallLink {
     else this.#becomeSilent()
   }
 
+  #markResponsive(): void {
+    this.#silent = false
+    this.#failingSinceMs = null
+  }
+
   #becomeSilent(): void {
     if (this.#silent) return
     this.#silent = true
+    this.#failingSinceMs ??= this.#deps.clock.monotonicMs() - this.#silenceMs
     this.#owner.onSilent(this, { inFlight: this.#inFlight.values(), unsent: this.#takeQueued() })
   }
 

@@ -33,6 +33,8 @@ export interface SimClusterOptions {
   readonly rare?: RareChances
   /** Safeguards against LevelDB's weaknesses to disable, in order to test that they are necessary. Default: none. */
   readonly disabledSafeguards?: readonly StateSafeguard[]
+  /** Whether clients may reach a node through another, as real ones do. Default false, so that a cut link isolates. */
+  readonly forwarding?: boolean
   /** Freeze all messages, so that changing one throws. Default false, as it costs time. */
   readonly freeze?: boolean
   /** Number of events kept as text. Default 0. */

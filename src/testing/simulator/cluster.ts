@@ -96,6 +96,7 @@ export class SimCluster {
       random: this.random,
       nodes: () => this.#nodes,
       freeze: options.freeze ?? false,
+      forwarding: options.forwarding ?? false,
       keepaliveTimeoutMs: KEEPALIVE_TIMEOUT_MS,
       report: (violation) => this.report(violation),
       onReadReply: (endpoint, request, reply) => this.#checkers.readReplies.onReply(endpoint, request, reply),

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { fn } from '../../../src/app/index.js'
+import { fn, workflow } from '../../../src/app/index.js'
 import type { HostLoad } from '../../../src/app/runtime/base/load.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import { setStopped } from '../../../src/platform/deploy/operations.js'
 import type { RunnerOptions } from '../../../src/platform/runner/types.js'
-import type { Machine } from '../../sim/serverless/machine.js'
+import type { Machine, Program } from '../../sim/serverless/machine.js'
 import { Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, Platform } from '../../sim/serverless/platform.js'
 import { networkFault } from '../../sim/serverless/serving.js'
@@ -15,6 +15,7 @@ it.each([
   ['a firewall blocks the ports of hosts', 5_000, {}],
   ['a firewall blocks the ports of hosts', 3_000, { maxHosts: 1 }],
   ['the link between two hosts is cut', 5_000, {}],
+  ['the link between a host and a machine without one is cut', 5_000, {}],
   ['a runner is restarted', 0, {}],
 ] as const)('after %s, visitors are served again within %i ms, with the settings %j', (fault, pauseMsMax, settings) =>
   new Platform({ seed: 1, nodes: 3 }).run(async (platform) => {
@@ -100,6 +101,37 @@ describe('an awake app', () => {
       },
       { memoryMb: 100 },
     ))
+})
+
+describe('when a machine falls silent', () => {
+  const program: Program = {
+    settings: { ...SETTINGS, idleTimeoutMs: 60_000 },
+    load: (runtime) => [
+      workflow('order', { shards: 8 }, async (ctx, { sleepMs, stepMs }: { sleepMs: number; stepMs: number }) => {
+        await ctx.sleep('wait', sleepMs)
+        await ctx.step('charge', () => runtime.sleep(stepMs))
+      }),
+    ],
+  }
+
+  it.each([
+    ['a sleeping run continues on time', { sleepMs: 2_000, stepMs: 1 }, [1_000, 3_000]],
+    ['a step that may still be running there is repeated after 30 s', { sleepMs: 1, stepMs: 2_000 }, [30_000, 34_000]],
+  ] as const)('%s', (_, input, [minMs, maxMs]) =>
+    withTwoMachines(async (platform, [survivor, victim]) => {
+      await platform.deploy(program, { minHealthyTime: 0 })
+      await platform.sleep(3_000)
+      const app = await platform.addCaller()
+      const runs = await Promise.all(Array.from({ length: 8 }, (_, at) => app.start('order', input, { id: `${at}` })))
+      await platform.sleep(500)
+      const faultMs = platform.cluster.nowMs
+      platform.network.cut(survivor, victim, { includesNodes: false })
+      victim.crash()
+      await Promise.all(runs.map((run) => run.result({ timeout: '1m' })))
+      expect(platform.cluster.nowMs - faultMs).toBeGreaterThan(minMs)
+      expect(platform.cluster.nowMs - faultMs).toBeLessThan(maxMs)
+    }),
+  )
 })
 
 describe('a new connection', () => {

@@ -42,7 +42,8 @@ export class Platform implements MachineWorld {
   readonly #programs = new Map<string, Program>()
 
   constructor(options: SimClusterOptions | SimCluster) {
-    this.cluster = options instanceof SimCluster ? options : new SimCluster({ limits: STORE_LIMITS, ...options })
+    this.cluster =
+      options instanceof SimCluster ? options : new SimCluster({ limits: STORE_LIMITS, forwarding: true, ...options })
     this.hosts = new SimHosts(this.cluster)
     this.network = new MachineNetwork(this.cluster.network)
     this.random = this.cluster.random.fork('platform')

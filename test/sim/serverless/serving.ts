@@ -28,7 +28,12 @@ const NETWORK_FAULTS = {
   'the link between two hosts is cut': (platform, victim) => {
     const others = platform.machines.filter((machine) => machine !== victim)
     const other = others.find(({ children }) => children.size > 0) ?? others[0]!
-    return platform.network.cut(victim, other, { includesNodes: false })
+    return platform.network.cut(victim, other, { includesNodes: true })
+  },
+  'the link between a host and a machine without one is cut': (platform, victim) => {
+    const others = platform.machines.filter((machine) => machine !== victim)
+    const other = others.find(({ children }) => children.size === 0) ?? others[0]!
+    return platform.network.cut(victim, other, { includesNodes: true })
   },
   'a runner is restarted': (platform, victim) => {
     const restarted = victim.close().then(() => platform.addMachine())

@@ -1,6 +1,7 @@
 import { ClientCore } from '../../../client/core.js'
 import type { SessionId } from '../../../common/base/ids.js'
 import type { Limits, LimitValues } from '../../../common/base/limits.js'
+import type { Connector } from '../../../common/grpc/connector-port.js'
 import type { SimNode } from '../node.js'
 import { type ConnectorOptions, SimConnector, type SimListener } from '../world/connector.js'
 import type { SimEndpoint, SimNetwork } from '../world/network.js'
@@ -17,6 +18,7 @@ interface SimClientsDeps {
   readonly random: SeededRandom
   readonly nodes: () => readonly SimNode[]
   readonly freeze: boolean
+  readonly forwarding: boolean
   readonly keepaliveTimeoutMs: number
   report(violation: string): void
   readonly onReadReply: ConnectorOptions['onReadReply']
@@ -105,7 +107,7 @@ export class SimClients {
     })
   }
 
-  #connector(endpoint: SimEndpoint, process: SimProcess, addressOf: AddressOf): SimConnector {
+  #connector(endpoint: SimEndpoint, process: SimProcess, addressOf: AddressOf): Connector {
     const { scheduler, network, freeze, keepaliveTimeoutMs, nodes, onReadReply } = this.#deps
     const listener = (address: string) => nodes().find((node) => addressOf(node) === address)?.listener ?? null
     const connector = new SimConnector({
@@ -113,7 +115,12 @@ export class SimClients {
       counters: this.counters,
     })
     this.#connectors.push(connector)
-    return connector
+    if (!this.#deps.forwarding) return connector
+    const listenerOf = (id: number) => nodes().find(({ info }) => info.node === id)?.listener ?? null
+    return {
+      connect: (address, events) => connector.connect(address, events),
+      forward: (gateway, node, events) => connector.connect(gateway, events, () => listenerOf(node)),
+    }
   }
 }
 

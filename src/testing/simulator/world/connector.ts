@@ -42,6 +42,13 @@ export interface ConnectorOptions {
   onReadReply(endpoint: SimEndpoint, request: GetRequest | ScanRequest, reply: Reply): void
 }
 
+interface Destination {
+  readonly address: string
+  readonly forwardTo: (() => SimListener | null) | undefined
+}
+
+type Path = Pick<Pipe, 'send' | 'close'>
+
 /** Implements the client's `Connector` port on the simulated network, in place of gRPC. */
 export class SimConnector implements Connector {
   readonly #options: ConnectorOptions
@@ -51,8 +58,11 @@ export class SimConnector implements Connector {
     this.#options = options
   }
 
-  connect(address: string, events: ConnectionEvents): ClientConnection {
-    const connection = new SimConnection(this.#options, address, events, () => this.#open.delete(connection))
+  /** With `forwardTo`, the node at the address relays the connection to the listener that this function returns. */
+  connect(address: string, events: ConnectionEvents, forwardTo?: Destination['forwardTo']): ClientConnection {
+    const connection = new SimConnection(this.#options, { address, forwardTo }, events, () =>
+      this.#open.delete(connection),
+    )
     this.#open.add(connection)
     return connection
   }
@@ -87,8 +97,10 @@ class SimConnection implements ClientConnection, ReplySink {
   readonly #events: ConnectionEvents
   readonly #onClosed: () => void
   #listener: SimListener | null = null
-  #toServer: Pipe | null = null
-  #toClient: Pipe | null = null
+  /** The node that relays a forwarded connection. */
+  #gateway: SimListener | null = null
+  #toServer: Path | null = null
+  #toClient: Path | null = null
   /** Ids of requests that have arrived and were not answered yet. */
   readonly #awaited = new Set<number>()
   /** Reads that were not answered yet, by id. */
@@ -96,14 +108,14 @@ class SimConnection implements ClientConnection, ReplySink {
   #isOpen = false
   #closed = false
 
-  constructor(options: ConnectorOptions, address: string, events: ConnectionEvents, onClosed: () => void) {
+  constructor(options: ConnectorOptions, destination: Destination, events: ConnectionEvents, onClosed: () => void) {
     this.#options = options
     this.#events = events
     this.client = { user: options.endpoint, connection: options.endpoint }
     this.#onClosed = onClosed
     options.scheduler.schedule(
-      options.network.randomDelayMs(options.endpoint, address),
-      () => this.#dial(address),
+      options.network.randomDelayMs(options.endpoint, destination.address),
+      () => this.#dial(destination),
       true,
     )
   }
@@ -174,39 +186,47 @@ class SimConnection implements ClientConnection, ReplySink {
   }
 
   listenerEnded(listener: SimListener): void {
-    if (this.#listener !== listener || this.#closed) return
+    if (!this.#dependsOn(listener)) return
     this.#toClient!.send(() => this.#fail('the connection was reset'))
   }
 
   reset(listener: SimListener): void {
-    if (this.#listener !== listener || this.#closed) return
+    if (!this.#dependsOn(listener)) return
     this.#toServer!.close()
     this.#fail('the connection was reset')
   }
 
   dropSilently(listener: SimListener): void {
-    if (this.#listener !== listener || this.#closed) return
+    if (!this.#dependsOn(listener)) return
     this.#toServer!.close()
     this.#toClient!.close()
     const { scheduler, keepaliveTimeoutMs } = this.#options
     scheduler.schedule(keepaliveTimeoutMs, () => this.#timeOutIf(listener, true), true)
   }
 
-  #dial(address: string): void {
+  #dependsOn(listener: SimListener): boolean {
+    return !this.#closed && (this.#listener === listener || this.#gateway === listener)
+  }
+
+  #dial({ address, forwardTo }: Destination): void {
     if (this.#closed) return
     const { network, scheduler, endpoint, keepaliveTimeoutMs } = this.#options
-    const listener = this.#options.listener(address)
-    if (listener === null) {
+    const firstHop = this.#options.listener(address)
+    const listener = forwardTo === undefined ? firstHop : forwardTo()
+    if (firstHop === null || listener === null) {
       this.#fail(`connection to ${address} refused`)
       return
     }
-    if (!network.isOpen(endpoint, listener.endpoint) || !network.isOpen(listener.endpoint, endpoint)) {
+    const gateway = firstHop === listener ? null : firstHop
+    const isOpen = (a: SimEndpoint, b: SimEndpoint) => network.isOpen(a, b) && network.isOpen(b, a)
+    if (!isOpen(endpoint, firstHop.endpoint) || (gateway !== null && !isOpen(gateway.endpoint, listener.endpoint))) {
       scheduler.schedule(keepaliveTimeoutMs, () => this.#fail(`no answer from ${address}`), true)
       return
     }
     this.#listener = listener
-    this.#toServer = this.#pipe(endpoint, listener.endpoint, false)
-    this.#toClient = this.#pipe(listener.endpoint, endpoint, true)
+    this.#gateway = gateway
+    this.#toServer = this.#path(endpoint, listener.endpoint, false)
+    this.#toClient = this.#path(listener.endpoint, endpoint, true)
     this.#handshake(listener, address)
     scheduler.schedule(keepaliveTimeoutMs, () => this.#timeOutIf(listener, !this.#isOpen), true)
   }
@@ -226,6 +246,19 @@ class SimConnection implements ClientConnection, ReplySink {
     this.#events.onOpen(hello)
   }
 
+  #path(from: SimEndpoint, to: SimEndpoint, flushMicrotasks: boolean): Path {
+    if (this.#gateway === null) return this.#pipe(from, to, flushMicrotasks)
+    const first = this.#pipe(from, this.#gateway.endpoint, false)
+    const second = this.#pipe(this.#gateway.endpoint, to, flushMicrotasks)
+    return {
+      send: (arrive) => first.send(() => second.send(arrive)),
+      close() {
+        first.close()
+        second.close()
+      },
+    }
+  }
+
   #pipe(from: SimEndpoint, to: SimEndpoint, flushMicrotasks: boolean): Pipe {
     const { scheduler, network, keepaliveTimeoutMs } = this.#options
     const onTimeout = () => this.timeOutConnections(this.#listener!)
@@ -238,7 +271,7 @@ class SimConnection implements ClientConnection, ReplySink {
   }
 
   #timeOutIf(listener: SimListener, condition: boolean): void {
-    if (!condition || this.#listener !== listener || this.#closed) return
+    if (!condition || !this.#dependsOn(listener)) return
     this.#toServer!.close()
     this.#fail('the connection timed out')
   }
