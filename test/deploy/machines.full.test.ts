@@ -9,15 +9,19 @@ import type { Report } from './machines/visitors.js'
 const SETUP_TIMEOUT_MS = 1_800_000
 /** This catches a wait for TCP's own timeouts, and allows for five machines on two cores. Simulations check the targets. */
 const PAUSE_MS_MAX = 20_000
+/** A step that a silent machine may still be running is repeated only after the default `taskLivenessTimeout`. */
+const LOST_STEP_MS = 30_000
 const RARELY = { interval: 1_000 }
 
 let site: Site
 
 async function visitAndPrint(fault: Fault): Promise<Report> {
   const report = await visitDuring(site, fault)
-  const pauses = Object.entries(report.pausesMs).map(([kind, ms]) => `${kind} ${(ms / 1_000).toFixed(1)} s`)
+  const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`
+  const pauses = Object.entries(report.pausesBeforeRepairMs).map(([kind, ms]) => `${kind} ${seconds(ms)}`)
+  const longest = `${seconds(Math.max(...Object.values(report.pausesMs)))} at most including the repair`
   const failed = `${report.failures.length} of ${report.requests} requests failed`
-  process.stdout.write(`${fault.name}: ${pauses.join(', ')}; ${failed}\n`)
+  process.stdout.write(`${fault.name}: ${pauses.join(', ')}; ${longest}; ${failed}\n`)
   return report
 }
 
@@ -102,7 +106,8 @@ describe.skipIf(!canBootMachines)(
     it.each(FAULTS.map((fault) => [fault.name, fault] as const))('serves correctly while %s', async (_, fault) => {
       const { violations, pausesMs } = await visitAndPrint(fault)
       expect(violations).toEqual([])
-      expect(Math.max(...Object.values(pausesMs))).toBeLessThan(PAUSE_MS_MAX + (fault.toleratedMs ?? 0))
+      expect(Math.max(pausesMs.http, pausesMs.socket)).toBeLessThan(PAUSE_MS_MAX + (fault.toleratedMs ?? 0))
+      expect(pausesMs.workflow).toBeLessThan(PAUSE_MS_MAX + LOST_STEP_MS)
     })
 
     it('fails the model with a planted bug: a gateway that ignores idempotency keys', async ({ onTestFinished }) => {

@@ -86,20 +86,27 @@ export const FAULTS: readonly Fault[] = [
   { ...freezing('a host freezes', `pgrep --parent $(${mainPidOf('holdfast-runner')})`), toleratedMs: 30_000 },
 ]
 
+export interface FaultReport extends Report {
+  /** The pauses until the repair. A machine that boots takes CPU time from the others, as they all share the same cores. */
+  readonly pausesBeforeRepairMs: Report['pausesMs']
+}
+
 /** Returns what visitors saw from before a fault until after its repair. Fails unless service returns while it lasts. */
-export async function visitDuring(site: Site, fault: Fault): Promise<Report> {
+export async function visitDuring(site: Site, fault: Fault): Promise<FaultReport> {
   const roles = await site.waitUntilHealthy()
   const visitors = await Visitors.start(site)
+  let pausesBeforeRepairMs: Report['pausesMs']
   try {
     await site.rack.terminal.run(`# ${fault.name}, with hosts on ${roles.first.name} and ${roles.second.name}`)
     await fault.inject(site, roles)
     await visitors.waitUntilServed()
+    pausesBeforeRepairMs = visitors.report.pausesMs
   } finally {
     await site.rack.stopDropping()
     await fault.repair?.(site, roles)
     await site.waitUntilHealthy().finally(() => visitors.finish())
   }
-  return visitors.report
+  return { ...visitors.report, pausesBeforeRepairMs }
 }
 
 export const ROLLING_REBOOT: Fault = {
