@@ -11,10 +11,12 @@ const STALE_REPLICA_MS = 3_000
 
 async function firstChange(db: Holdfast, other: Holdfast): Promise<unknown> {
   for await (const { changes } of db.watch({ prefix: 'remote', from: { snapshot: true } })) {
-    const value = changes.at(-1)?.value
+    const last = changes.at(-1)
+    const value = last !== undefined && 'value' in last ? last.value : undefined
     if (value === 2) return value
     if (value === 1) await other.put('remote', 2)
   }
+  throw new Error('the watch has ended')
 }
 
 const CALLS: Record<string, (db: Holdfast, other: Holdfast) => Promise<unknown>> = {
