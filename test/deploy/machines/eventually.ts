@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
-const TIMEOUT_MS = 60_000
-
 /** Repeats `check` until it no longer throws. Unlike `vi.waitFor`, this also works in a script. */
-export async function eventually<T>(check: () => T | Promise<T>, intervalMs = 250): Promise<T> {
-  const deadlineMs = performance.now() + TIMEOUT_MS
+export async function eventually<T>(
+  check: () => T | Promise<T>,
+  { intervalMs = 250, timeoutMs = 60_000 } = {},
+): Promise<T> {
+  const deadlineMs = performance.now() + timeoutMs
   for (;;) {
     try {
       return await check()

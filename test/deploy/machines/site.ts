@@ -111,7 +111,8 @@ export class Site {
       expect(unused).toHaveLength(1)
       return { first: used[0]!, second: used[1]!, spare: unused[0]! }
     }
-    return eventually(check, 2_000)
+    // If the shared cores were busy, the app has a third host, which stops only after a quiet minute.
+    return eventually(check, { intervalMs: 2_000, timeoutMs: 180_000 })
   }
 
   close(): Promise<void> {
