@@ -25,7 +25,7 @@ import type { Feed } from './admission/account.js'
 import type { Ticket } from './admission/ticket.js'
 import type { ServiceState } from './exchange.js'
 import type { GatewayGuard } from './guard.js'
-import { callAccessHook } from './hooks.js'
+import { callAccessHook, isThenable } from './hooks.js'
 import type { Login } from './login.js'
 import type { HttpHandlerOptions } from './options.js'
 import { type AccessRules, type HttpAccess, OPERATOR_OPERATIONS } from './rules.js'
@@ -62,7 +62,7 @@ const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeI
 
 /**
  * How the run that a request concerns relates to its caller:
- * - `open`: the caller or an anonymous visitor owns the run, or the request concerns no run.
+ * - `open`: the caller or an anonymous visitor owns the run.
  * - `foreign`: another caller owns it, or nobody does. A list of all runs counts as this too.
  * - `missing`: it does not exist.
  */
@@ -126,7 +126,7 @@ export class Access {
       throw new HoldfastError('TOO_LARGE', `the arguments of a view exceed ${viewArgumentsLengthMax} characters`)
     // Check the permission before buffering the body, and check it again afterwards. Otherwise a client could keep its
     // access after a revocation, by delaying its body.
-    this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
+    if (guard) this.#principal = await guard.admit(transport.native as IncomingMessage, permission, type)
     const hasBody = !['GET', 'HEAD'].includes(transport.request.method)
     const body = (hasBody ? await this.#source.readBody?.() : undefined) ?? Buffer.alloc(0)
     this.caller = await this.#authenticate()
@@ -178,7 +178,11 @@ export class Access {
    * is closed to the caller.
    */
   async authorize(action: Action, { waitMs }: { waitMs: number | null } = { waitMs: null }): Promise<void> {
-    const isForOperators = !action.isOfEntity && OPERATOR_OPERATIONS.includes(action.operation)
+    if (action.isOfEntity) {
+      await this.#expectAccepted('authorize', action)
+      return
+    }
+    const isForOperators = OPERATOR_OPERATIONS.includes(action.operation)
     if (isForOperators && !this.#isClusterUser) throw this.#denial(action, FOR_OPERATORS)
     const isForeign = await onceStarted(this.shared.clock, waitMs, async () => {
       const ownership = await this.#ownershipOf(action)
@@ -238,21 +242,23 @@ export class Access {
 
   /** Asks one of the app's hooks about an action. The input that it reads must be the one that the handler will get. */
   askHook<T>(name: string, action: Action, hook: (access: HttpAccess) => T | Promise<T>): Promise<T> {
-    const { isOfEntity: _isOfEntity, isPerCaller: _isPerCaller, list: _list, ...rest } = action
-    const { expectRepeatable, ...described } = rest
-    const access = { ...described, caller: this.caller, address: this.#source.ticket.address }
+    const { operation, id, name: actionName, question, input, expectRepeatable } = action
+    const { address } = this.#source.ticket
+    const access = { operation, id, name: actionName, question, input, caller: this.caller, address }
     let hasReadInput = false
     const readInput = () => {
       hasReadInput = true
-      return action.input
+      return input
     }
     if (expectRepeatable !== undefined) Object.defineProperty(access, 'input', { get: readInput, enumerable: true })
-    return callAccessHook(this.shared, name, async () => {
-      const hasChanged = watchForChanges(action.input)
-      const result = await hook(access)
-      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', `${name} ${CHANGED_INPUT}`)
-      if (hasReadInput) await expectRepeatable?.()
-      return result
+    return callAccessHook(this.shared, name, () => {
+      const hasChanged = watchForChanges(input)
+      const confirm = (result: T) => {
+        if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', `${name} ${CHANGED_INPUT}`)
+        return hasReadInput && expectRepeatable !== undefined ? expectRepeatable().then(() => result) : result
+      }
+      const result = hook(access)
+      return isThenable(result) ? Promise.resolve(result).then(confirm) : confirm(result)
     })
   }
 
@@ -344,8 +350,7 @@ export class Access {
     return this.#policy.authenticate === undefined && this.caller !== null
   }
 
-  async #ownershipOf({ id, operation, isOfEntity }: Action): Promise<Ownership> {
-    if (isOfEntity) return 'open'
+  async #ownershipOf({ id, operation }: Action): Promise<Ownership> {
     if (operation === 'list') return 'foreign'
     // The stored owner decides, because the app may start a run under any id that a visitor has made up.
     const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(this.#policy.type, id)

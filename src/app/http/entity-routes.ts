@@ -50,7 +50,7 @@ async function serveCommand(context: RouteContext, definition: EntityDefinition,
   const { exchange, access, id } = context
   const args = parseArguments('the body', await access.admit())
   const idempotencyKey = idempotencyKeyOf(exchange.request, access.caller)
-  const call = await prepareCommand(context, definition, { id, name, args, idempotencyKey })
+  const call = prepareCommand(context, definition, { id, name, args, idempotencyKey })
   await exchange.sendJson(200, valueToJson((await call()) ?? null))
 }
 
@@ -58,7 +58,7 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   const { exchange, access, id, query } = context
   await access.admit()
   const args = parseArguments('args', query.get('args') ?? '')
-  const action = await prepareView(context, handlerOf(definition, 'views', name), { id, args })
+  const action = prepareView(context, handlerOf(definition, 'views', name), { id, args })
   await access.authorize(action)
   const view = [name, ...args] as const
   const handle = callerHandle(context, definition.type, id)

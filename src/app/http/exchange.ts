@@ -1,4 +1,3 @@
-import { onAbort } from '../../common/base/abort.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Admission } from './admission/admission.js'
 import type { TrustedProxies } from './admission/client-address.js'
@@ -38,7 +37,11 @@ export class Exchange {
   status: number | null = null
   /** Set if errors are sent as server-sent events. */
   stream: 'view' | 'output' | undefined
-  readonly #interrupted = new AbortController()
+  #isInterrupted = false
+  /** It is created on demand, because a signal is expensive to create and to abort, and only streams need one. */
+  #controller: AbortController | undefined
+  /** Rejects each call of `unlessInterrupted` that is still waiting. */
+  readonly #waits = new Set<(error: HoldfastError) => void>()
   /** Resolves each write in progress. */
   readonly #writes = new Set<() => void>()
   #isClosed = false
@@ -71,11 +74,16 @@ export class Exchange {
 
   /** Aborted when the client disconnects or the service closes. */
   get signal(): AbortSignal {
-    return this.#interrupted.signal
+    this.#controller ??= new AbortController()
+    if (this.#isInterrupted) this.#controller.abort(null)
+    return this.#controller.signal
   }
 
   interrupt(): void {
-    this.#interrupted.abort(null)
+    if (this.#isInterrupted) return
+    this.#isInterrupted = true
+    for (const reject of this.#waits) reject(stoppingError())
+    this.#controller?.abort(null)
   }
 
   /** Prepares for shutdown. Streams and waits end at once, but a body that is still arriving is read and served. */
@@ -95,13 +103,13 @@ export class Exchange {
    * @throws HoldfastError `OVERLOADED` above the memory limit, or `UNAVAILABLE` if the exchange was interrupted.
    */
   admit(): void {
-    if (this.signal.aborted) throw stoppingError()
+    if (this.#isInterrupted) throw stoppingError()
     this.ticket.admitWork()
   }
 
   /** Like `admit`, for the request itself, which counts toward its client's rate. */
   admitCall(): void {
-    if (this.signal.aborted) throw stoppingError()
+    if (this.#isInterrupted) throw stoppingError()
     if (this.shared.isPaused()) throw new HoldfastError('UNAVAILABLE', 'the app is paused; try again later')
     this.ticket.admitCall()
     this.trackMemory(this.ticket.admitInput(this.viewArguments))
@@ -110,13 +118,14 @@ export class Exchange {
   /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */
   unlessInterrupted<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      if (this.signal.aborted) reject(stoppingError())
-      void work.then(resolve, reject).finally(onAbort(this.signal, () => reject(stoppingError())))
+      if (this.#isInterrupted) reject(stoppingError())
+      this.#waits.add(reject)
+      void work.then(resolve, reject).then(() => this.#waits.delete(reject))
     })
   }
 
   /** Reads the body within the size and memory limits. */
-  readBody(): Promise<Buffer> {
+  async readBody(): Promise<Buffer> {
     const { bodyBytesMax } = this.shared.limits
     const chunks: Uint8Array[] = []
     let bytes = 0
@@ -145,9 +154,11 @@ export class Exchange {
       }
       this.transport.readBody(onChunk).then(() => resolve(Buffer.concat(chunks)), reject)
     })
-    return this.unlessInterrupted(body).finally(() => {
+    try {
+      return await this.unlessInterrupted(body)
+    } finally {
       this.#failUpload = null
-    })
+    }
   }
 
   /**
@@ -161,12 +172,14 @@ export class Exchange {
 
   writeHead(status: number, headers: ResponseHeaders = {}): void {
     this.status = status
-    if (this.signal.aborted) this.headers.Connection = 'close'
+    if (this.#isInterrupted) this.headers.Connection = 'close'
     if (status === 429 || status === 503) this.headers['Retry-After'] = '1'
     // A header of the app's own `Response`, whose names are in lower case, replaces our default of the same name.
-    const defaults = Object.entries(this.headers).filter(([name]) => !(name.toLowerCase() in headers))
-    const time = String(this.shared.nowMs())
-    this.transport.writeHead(status, { ...Object.fromEntries(defaults), ...headers, 'Holdfast-Time': time })
+    const all: Record<string, string | string[]> = {}
+    for (const name of Object.keys(this.headers)) if (!(name.toLowerCase() in headers)) all[name] = this.headers[name]!
+    Object.assign(all, headers)
+    all['Holdfast-Time'] = String(this.shared.nowMs())
+    this.transport.writeHead(status, all)
   }
 
   sendJson(status: number, json: unknown): Promise<void> {

@@ -13,37 +13,47 @@ export interface HookDeps extends Pick<AppPorts, 'userCode' | 'logger' | 'clock'
   readonly limits: GatewayLimits
 }
 
-/**
- * Calls a hook in the request's async context. The call fails if the hook leaves a rejection unhandled. It also fails
- * after `hookMs`, because a hook that hangs would make its request count toward the memory limit forever.
- */
-export function callHook<T>(deps: HookDeps, description: string, hook: () => T | Promise<T>): Promise<T> {
-  const { clock, limits } = deps
-  return new Promise((resolve, reject) => {
-    const cancel = clock.setTimer(limits.hookMs, () => {
-      reject(new HoldfastError('DEADLINE_EXCEEDED', `${description} did not return within ${limits.hookMs} ms`))
-    })
-    void callWithoutTimeout(deps, description, hook).then(resolve, reject).finally(cancel)
-  })
-}
-
 export interface AccessHookDeps extends HookDeps {
   logError(error: unknown): void
 }
 
-/** Like `callHook`, for `authenticate` and `authorize`. It turns their errors into those that a client may see. */
-export async function callAccessHook<T>(deps: AccessHookDeps, name: string, hook: () => T | Promise<T>): Promise<T> {
-  try {
-    return await callHook(deps, `the ${name} hook`, hook)
-  } catch (error) {
-    if (error instanceof RejectedError)
-      throw new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)
-    deps.logError(error)
-    throw new HoldfastError('UNAVAILABLE', "the caller's access could not be checked; see the server's log")
-  }
+/**
+ * Calls a hook such as `authenticate` in the request's async context, and turns its errors into those that a client may
+ * see. The call fails if the hook leaves a rejection unhandled. It also fails after `hookMs`, because a hook that hangs
+ * would make its request count toward the memory limit forever.
+ */
+export function callAccessHook<T>(deps: AccessHookDeps, name: string, hook: () => T | Promise<T>): Promise<T> {
+  const { clock, limits } = deps
+  const description = `the ${name} hook`
+  let isAsync = false
+  const called = callWithoutTimeout(deps, description, () => {
+    const result = hook()
+    isAsync = isThenable(result)
+    return result
+  })
+  const refuse = (error: unknown) => Promise.reject(toAccessError(deps, error))
+  if (!isAsync) return called.catch(refuse)
+  const limited = new Promise<T>((resolve, reject) => {
+    const cancel = clock.setTimer(limits.hookMs, () => {
+      reject(new HoldfastError('DEADLINE_EXCEEDED', `${description} did not return within ${limits.hookMs} ms`))
+    })
+    void called.then(resolve, reject).then(cancel)
+  })
+  return limited.catch(refuse)
 }
 
-/** Like `callHook`, for code that may take as long as its client waits. */
+function toAccessError(deps: AccessHookDeps, error: unknown): HoldfastError {
+  if (error instanceof RejectedError)
+    return new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)
+  deps.logError(error)
+  return new HoldfastError('UNAVAILABLE', "the caller's access could not be checked; see the server's log")
+}
+
+export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
+  return typeof (value as PromiseLike<T> | null | undefined)?.then === 'function'
+}
+
+/** Calls a hook that may take as long as its client waits. The call fails if the hook leaves a rejection unhandled. */
 export function callWithoutTimeout<T>(deps: HookDeps, description: string, hook: () => T | Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const scope: HandlerScope = {
@@ -59,7 +69,7 @@ export function callWithoutTimeout<T>(deps: HookDeps, description: string, hook:
   })
 }
 
-/** Like `callHook`, for code that is synchronous. It needs neither a timer nor promises. */
+/** Calls a hook that must be synchronous, and so needs neither a timer nor promises. */
 export function callSynchronously<T>(deps: HookDeps, description: string, hook: () => T): T {
   const scope: HandlerScope = {
     description,
@@ -74,8 +84,8 @@ export function callSynchronously<T>(deps: HookDeps, description: string, hook: 
  * Validates a request's body with the user's schemas. They get a copy, because the host validates the original again:
  * a transform that works in place would otherwise be applied twice.
  */
-export function validateCopy<T>(deps: HookDeps, body: T, validate: (copy: T) => unknown): Promise<unknown> {
-  return callHook(deps, 'a schema', () => {
+export function validateCopy<T>(deps: HookDeps, body: T, validate: (copy: T) => unknown): unknown {
+  return callSynchronously(deps, 'a schema', () => {
     // The body came from JSON. `structuredClone` would turn its Buffers into Uint8Arrays.
     const parsed = validate(valueFromJson(valueToJson(body)) as T)
     expectUnshared('the result of a schema', parsed)

@@ -12,16 +12,16 @@ const REPARSE_AFTER_MS = 2
 /** What the schemas have made of a client's value. The host gets that value, and parses it again for the handler. */
 export interface ParsedInput<T = unknown> {
   readonly input: T
-  /** Throws if another parse gives another result. */
-  readonly expectRepeatable: () => Promise<void>
+  /** Throws if another parse gives another result. It is missing if the schemas have changed nothing. */
+  readonly expectRepeatable?: () => Promise<void>
 }
 
 /** Parses the arguments of a command, view or list. */
-export async function validateClientArguments(
+export function validateClientArguments(
   access: Access,
   { name, schemas = [] }: { readonly name: string; readonly schemas: readonly Schema[] | undefined },
   args: unknown[],
-): Promise<ParsedInput<unknown[]>> {
+): ParsedInput<unknown[]> {
   if (args.length > schemas.length) {
     const message = `it has ${args.length} arguments; expected at most ${schemas.length}, one for each of its schemas`
     throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
@@ -39,37 +39,37 @@ export interface ClientValue {
 }
 
 /** Clients that speak JSON send null for nothing, so null is a value only if the schema accepts it. */
-export async function validateClientValue(
+export function validateClientValue(
   access: Access,
   { what, schema }: { readonly what: string; readonly schema: Schema | undefined },
   value: unknown,
-): Promise<ClientValue> {
+): ClientValue {
   const parseValue = (copy: unknown) => {
     if (schema !== undefined || copy === undefined) return validate(what, schema, copy)
     throw new ValidationError(what, [{ path: [], message: 'expected nothing, because it has no schema' }])
   }
-  const accept = async (sent: unknown) => ({ sent, parsed: await parse(access, what, sent, parseValue) })
+  const accept = (sent: unknown) => ({ sent, parsed: parse(access, what, sent, parseValue) })
   try {
-    return await accept(value)
+    return accept(value)
   } catch (error) {
     if (value !== null || !(error instanceof ValidationError)) throw error
-    return accept(undefined).catch(() => Promise.reject(error))
+    try {
+      return accept(undefined)
+    } catch {
+      throw error
+    }
   }
 }
 
-async function parse<Sent, T>(
-  { shared }: Access,
-  what: string,
-  sent: Sent,
-  parseCopy: (copy: Sent) => T,
-): Promise<ParsedInput<T>> {
-  const input = (await validateCopy(shared, sent, parseCopy)) as T
+function parse<Sent, T>({ shared }: Access, what: string, sent: Sent, parseCopy: (copy: Sent) => T): ParsedInput<T> {
+  const input = validateCopy(shared, sent, parseCopy) as T
+  // A schema that has changed nothing has added nothing that could differ.
+  if (isEqualValue(input, sent)) return { input }
   let isConfirmed = false
   const expectRepeatable = async () => {
-    // A schema that has changed nothing has added nothing that could differ.
-    if (isConfirmed || isEqualValue(input, sent)) return
+    if (isConfirmed) return
     await new Promise<void>((resolve) => shared.clock.setTimer(REPARSE_AFTER_MS, resolve))
-    const path = findDifference(input, await validateCopy(shared, sent, parseCopy))
+    const path = findDifference(input, validateCopy(shared, sent, parseCopy))
     if (path !== null) throw unrepeatableError(what, path)
     isConfirmed = true
   }

@@ -26,11 +26,14 @@ export class Login {
   }
 
   check(authenticate: NonNullable<HttpHandlerOptions['authenticate']>): Promise<Authentication> {
+    if (this.#pending !== null) return this.#pending
     const { request, native } = this.#credentials
     const hook = () => authenticate(request, native as never, { address: this.#address })
-    this.#pending ??= callAccessHook(this.#deps, 'authenticate', hook).finally(() => {
+    const forget = () => {
       this.#pending = null
-    })
+    }
+    this.#pending = callAccessHook(this.#deps, 'authenticate', hook)
+    this.#pending.then(forget, forget)
     return this.#pending
   }
 

@@ -26,31 +26,32 @@ export interface OperationContext {
 }
 
 /** Validates a command's arguments, and returns a function that authorizes and makes the call. */
-export async function prepareCommand(
+export function prepareCommand(
   { app, access }: OperationContext,
   definition: EntityDefinition,
   { id, name, args, idempotencyKey }: { id: string; name: string; args: unknown[]; idempotencyKey: string | undefined },
-): Promise<() => Promise<unknown>> {
+): () => Promise<unknown> {
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
-  const parsed = await validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
-  const handle = callerHandle({ app, access }, definition.type, id).withOptions({ idempotencyKey })
+  const parsed = validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
+  const handle = callerHandle({ app, access }, definition.type, id, idempotencyKey)
   const call = () => handle[name]!(...args)
-  return () => access.change({ operation: 'command', id, name, ...parsed, isOfEntity: true }, call)
+  return () => access.change({ operation: 'command', id, name, isOfEntity: true, ...parsed }, call)
 }
 
 /** Validates the arguments of a durable or live view, and returns what to authorize. */
-export async function prepareView(
+export function prepareView(
   { access }: OperationContext,
   view: ViewDefinition,
   { id, args }: { id: string; args: unknown[] },
-): Promise<Action> {
-  const parsed = await validateClientArguments(access, view, args)
+): Action {
+  const parsed = validateClientArguments(access, view, args)
   return { operation: 'view', id, name: view.name, ...parsed, isOfEntity: true, isPerCaller: view.isPerCaller }
 }
 
 /** Returns a handle that acts in the name of the request's caller. */
-export function callerHandle({ app, access: { caller, visitor, user } }: OperationContext, type: string, id: string) {
-  const options: AnyHandleOptions = { visitor, gatewayUser: user }
+export function callerHandle({ app, access }: OperationContext, type: string, id: string, idempotencyKey?: string) {
+  const { caller, visitor, user } = access
+  const options: AnyHandleOptions = { visitor, gatewayUser: user, idempotencyKey }
   const handle = app.entity(type, id).withOptions(options)
   return caller === null ? handle : handle.as(caller)
 }

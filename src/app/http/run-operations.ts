@@ -51,18 +51,18 @@ interface Signal extends Message {
  * Validates a start, and returns the run's id and a function that authorizes and starts it. The run belongs to the
  * caller. If `id` is empty, `key` determines it. With `signalName`, the body is `{ input, data }`.
  */
-export async function prepareStart(
+export function prepareStart(
   context: OperationContext,
   { workflow, priority, labels: labelsHook, reuseId: policy = 'never' }: ExposedWorkflow,
   request: Change & { readonly body: unknown; readonly signalName: string | undefined },
-): Promise<{ id: string; start(): Promise<Run> }> {
+): { id: string; start(): Promise<Run> } {
   const { access } = context
   const { shared, caller } = access
   const { key } = request
   const { given, message } = splitStartBody(request.body, request.signalName)
-  const input = await validateClientValue(access, { what: 'the input', schema: workflow.runSchemas.input }, given)
+  const input = validateClientValue(access, { what: 'the input', schema: workflow.runSchemas.input }, given)
   const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
-  const prepared = message && (await prepareSignal(access, workflow, id, message))
+  const prepared = message && prepareSignal(access, workflow, id, message)
   // The policy says whether a start may replace a run that has ended. A generated id comes up again only in a retry, so
   // it gets none. A chosen id gets one even if that is `never`, because the handle then stays with the run that it has
   // started. A retry that outlives that run thus cannot wait for the result of another caller's run.
@@ -93,7 +93,7 @@ export async function sendSignal(
   signal: Change & Signal,
 ): Promise<void> {
   const { id, name, question, key } = signal
-  const { action, sent } = await prepareSignal(context.access, exposed.workflow, id, signal)
+  const { action, sent } = prepareSignal(context.access, exposed.workflow, id, signal)
   const send = () => handleFor(context, exposed, signal).signal(name, sent, { idempotencyKey: key?.text, question })
   await context.access.change(action, send)
 }
@@ -112,7 +112,7 @@ export async function queueUpdate(
   const { access } = context
   const { id, name, data, key } = update
   const schema = exposed.workflow.runSchemas.updates.get(name)?.input
-  const { sent, parsed } = await validateClientValue(access, { what: `the update ${name}`, schema }, data)
+  const { sent, parsed } = validateClientValue(access, { what: `the update ${name}`, schema }, data)
   const queue = () => handleFor(context, exposed, update).queueUpdate(name, sent, key?.text)
   const answer = await access.change({ operation: 'update', id, name, ...parsed }, queue)
   return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
@@ -168,15 +168,15 @@ function splitStartBody(body: unknown, signalName: string | undefined): { given:
 }
 
 /** Validates a signal, and returns what to authorize, and the data to send. */
-async function prepareSignal(
+function prepareSignal(
   access: Access,
   { runSchemas }: WorkflowDefinition,
   id: string,
   { name, data, question }: Signal,
-): Promise<{ action: Action; sent: unknown }> {
+): { action: Action; sent: unknown } {
   if (question !== undefined) expectId('question', question)
   const schema = runSchemas.signals.get(name)
-  const { sent, parsed } = await validateClientValue(access, { what: `the signal ${name}`, schema }, data)
+  const { sent, parsed } = validateClientValue(access, { what: `the signal ${name}`, schema }, data)
   return { action: { operation: 'signal', id, name, ...parsed, question }, sent }
 }
 

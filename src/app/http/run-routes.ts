@@ -236,7 +236,7 @@ function publishedRoute({ type, runSchemas }: WorkflowDefinition, name: string):
 async function serveStart(context: RunContext, signalName?: string): Promise<void> {
   const { exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
-  const { id, start } = await prepareStart(context, context, { id: context.id, body, signalName, key: keyOf(context) })
+  const { id, start } = prepareStart(context, context, { id: context.id, body, signalName, key: keyOf(context) })
   const waitMs = waitMsOf(context)
   if (waitMs > 0) {
     if (!context.operations.includes('result'))

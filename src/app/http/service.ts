@@ -208,14 +208,15 @@ export class HttpService {
       this.#origins.admit(request, exchange.headers)
       if (request.method === 'OPTIONS') return exchange.sendNoContent()
       exchange.admitCall()
-      const access = new Access(exchange, { ...route, guard, authenticate: this.#options.authenticate })
+      const { type, permission, rules } = route
+      const access = new Access(exchange, { type, permission, rules, guard, authenticate: this.#options.authenticate })
       const context = {
         app,
         exchange,
         access,
         basePath,
         id: decodeId(id, target),
-        query: new URL(request.url).searchParams,
+        query: request.url.includes('?') ? new URL(request.url).searchParams : new URLSearchParams(),
       }
       expectKnownParameters(route, context.query, this.#options.queryParameters)
       const serve = () => route.serve(context).catch((error) => this.#sendError(exchange, error))
@@ -287,7 +288,7 @@ export class HttpService {
     for (const { transport } of this.#exchanges) transport.destroy()
   }
 
-  async #traced(exchange: Exchange, route: string, serve: () => Promise<void>): Promise<void> {
+  #traced(exchange: Exchange, route: string, serve: () => Promise<void>): Promise<void> {
     const { tracer } = this.#deps
     if (tracer === undefined) return serve()
     const { method, headers } = exchange.request
@@ -298,7 +299,7 @@ export class HttpService {
       parent: active ?? headers.get('traceparent') ?? undefined,
       attributes: { 'http.request.method': method, 'http.route': route },
     })
-    await span.run(serve).finally(() => {
+    return span.run(serve).finally(() => {
       const status = exchange.status ?? 500
       span.end({ 'http.response.status_code': status }, status >= 500 ? `status ${status}` : undefined)
     })

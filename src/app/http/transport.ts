@@ -98,8 +98,11 @@ export function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }
   if (!url!.startsWith('/')) throw invalidArgument('the request target', url, 'a path')
   // A `Request` cannot have this method.
   if (method === 'TRACE') throw new HttpError(405, 'INVALID_ARGUMENT', 'the method TRACE is not served')
-  const names = Object.keys(headers).filter((name) => !name.startsWith(':'))
-  return new Request(origin + baseUrl + url, { method, headers: names.map((name) => [name, String(headers[name])]) })
+  const request = new Request(origin + baseUrl + url, { method })
+  // The constructor would convert and copy a list of headers before it appends them.
+  for (const name of Object.keys(headers))
+    if (!name.startsWith(':')) request.headers.append(name, String(headers[name]))
+  return request
 }
 
 /** Recovers a body that a body parser has already consumed. */

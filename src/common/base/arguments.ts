@@ -38,6 +38,13 @@ type Kind = keyof typeof kinds
 /** The expected type of an argument. The suffix 'or undefined' also allows undefined. */
 export type ExpectedType = Kind | `${Kind} or undefined`
 
+/** The test for each `ExpectedType`. */
+const CHECKS = new Map<string, (value: unknown) => boolean>()
+for (const [kind, isOfKind] of Object.entries(kinds)) {
+  CHECKS.set(kind, isOfKind)
+  CHECKS.set(`${kind} or undefined`, (value) => value === undefined || isOfKind(value))
+}
+
 /** Error messages truncate an invalid value to this many characters. */
 const FORMATTED_LENGTH_MAX = 100
 
@@ -47,10 +54,7 @@ const FORMATTED_LENGTH_MAX = 100
  * @throws HoldfastError `INVALID_ARGUMENT`, naming the argument, its value and the expected type.
  */
 export function expectArgument(name: string, value: unknown, expected: ExpectedType): void {
-  const isOptional = expected.endsWith(' or undefined')
-  if (isOptional && value === undefined) return
-  const kind = (isOptional ? expected.slice(0, -' or undefined'.length) : expected) as Kind
-  if (!kinds[kind](value)) throw invalidArgument(name, value, expected)
+  if (!CHECKS.get(expected)!(value)) throw invalidArgument(name, value, expected)
 }
 
 /** Validates the type of each option. Unknown names are rejected, so that a typo is never silently ignored. */
@@ -62,7 +66,7 @@ export function expectOptions(options: unknown, expected: Readonly<Record<string
     const names = Object.keys(expected).join(', ')
     throw new HoldfastError('INVALID_ARGUMENT', `there is no option ${JSON.stringify(unknown)}; expected ${names}`)
   }
-  for (const [name, each] of Object.entries(expected)) expectArgument(name, values[name], each)
+  for (const name of Object.keys(expected)) expectArgument(name, values[name], expected[name]!)
 }
 
 /** A date, collection or byte array in place of the options is misplaced data, although it may have no unknown field. */

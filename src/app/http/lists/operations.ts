@@ -67,13 +67,9 @@ export function expectNoCursor(cursor: string | null, advice: string): void {
     throw invalidArgument('the cursor of a watch', cursor, `none, because a watch starts at the first row; ${advice}`)
 }
 
-export async function prepareList(
-  { app, access }: OperationContext,
-  list: ListDefinition,
-  args: unknown[],
-): Promise<PreparedList> {
+export function prepareList({ app, access }: OperationContext, list: ListDefinition, args: unknown[]): PreparedList {
   const { definition, index, name, limit, reverse } = list
-  const { input } = await validateClientArguments(access, list, args)
+  const { input } = validateClientArguments(access, list, args)
   const prefix = prefixFor(access, list, input)
   const query = { prefix, ...boundsFor(access, list, { prefix, input }), limit, reverse }
   // A watch is sent to the host of an entity id, so we make one up from the query. All viewers of the same list get the

@@ -44,7 +44,7 @@ async function serveList(context: RouteContext, list: ListDefinition): Promise<v
   if (isStream) expectNoCursor(cursor, 'to see more rows, pass the cursor of the last page that you want as through')
   else if (through !== undefined)
     throw invalidArgument('through', through, 'none without a stream; pass cursor instead')
-  const { actionOf, read, watch } = await prepareList(context, list, sent.args)
+  const { actionOf, read, watch } = prepareList(context, list, sent.args)
   const action = actionOf(through)
   await access.authorize(action)
   access.admitListPage(list.limit)

@@ -80,7 +80,7 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
   const { id, name } = targetOf(request)
   const { text, issuedAt } = keyOf(request)
   const args = argumentsOf(request)
-  const call = await prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
+  const call = prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
   // If the client has sent a watch before this command, the command must see its caller as present.
   if (definition.presence !== undefined) await request.session.presence.whenDelivered({ type: definition.type, id })
   try {
@@ -96,7 +96,7 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
 async function serveQuery(request: SocketRequest, definition: EntityDefinition): Promise<unknown> {
   const { type, id, name } = targetOf(request)
   const args = argumentsOf(request)
-  const action = await prepareView(request, handlerOf(definition, 'views', name), { id, args })
+  const action = prepareView(request, handlerOf(definition, 'views', name), { id, args })
   await request.access.authorize(action)
   return callerHandle(request, type, id).query(name, ...args)
 }
@@ -106,7 +106,7 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
   const { type, id, name } = targetOf(request)
   const args = argumentsOf(request)
   const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
-  const action = await prepareView(request, declared, { id, args })
+  const action = prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
   const target = await makePresent(request, { type, id, view: [name, ...args], isLive })
   return followWithRetries(request, () => sendChanges(request, target))

@@ -34,7 +34,7 @@ async function serveQuery(request: SocketRequest, list: ListDefinition): Promise
   const { access, message } = request
   const { args, cursor } = splitListArguments(list, argumentsOf(request))
   expectCursorText('cursor', message.cursor)
-  const { actionOf, read } = await prepareList(request, list, args)
+  const { actionOf, read } = prepareList(request, list, args)
   await access.authorize(actionOf())
   access.admitListPage(list.limit)
   return read(message.cursor ?? cursor)
@@ -48,7 +48,7 @@ async function serveWatch(request: SocketRequest, list: ListDefinition): Promise
   const { args, cursor } = splitListArguments(list, argumentsOf(request))
   expectNoCursor(cursor, 'to see more rows, call loadMore')
   const extent = parseExtent(request.message.extent ?? { sequence: 0 })
-  const prepared = await prepareList(request, list, args)
+  const prepared = prepareList(request, list, args)
   await request.authorizeStream(prepared.actionOf(extent.through))
   request.access.admitListPage(list.limit)
   await new ListStream(request, list, prepared).run(extent)

@@ -66,7 +66,7 @@ async function serveStart(request: SocketRequest, exposed: ExposedWorkflow): Pro
   const isIdGenerated = request.message.id === undefined && signalName === undefined
   const given = isIdGenerated ? '' : targetOf(request).id
   const key = keyOf(request)
-  const { id, start } = await prepareStart(request, exposed, { id: given, body: bodyOf(request), signalName, key })
+  const { id, start } = prepareStart(request, exposed, { id: given, body: bodyOf(request), signalName, key })
   await start()
   return id
 }
