@@ -63,7 +63,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
     insecure: false,
     http: new Map([...(file === undefined ? [] : [[app, httpPort] as const]), ...(options.http ?? [])]),
     memoryMb: defaultMemoryMb(),
-    // A save takes one process to check the release, and one to host it.
+    // A save takes one process to check the release. After a replay or a migration, it takes another to host it.
     spares: file === undefined ? 1 : 2,
     debugProxy,
     isDevelopment: true,

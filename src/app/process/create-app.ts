@@ -314,6 +314,7 @@ export async function startApp(
     isolation,
     generation: deployment?.generation,
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
+    handsOverAtOnce: deployment?.isDevelopment,
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
     ownedWorkflows,

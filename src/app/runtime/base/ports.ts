@@ -141,6 +141,8 @@ export interface AppPorts {
    * resume or end, and their runs stop for repair at the first fault instead of retrying.
    */
   readonly checksReplay?: boolean | undefined
+  /** Set under `holdfast dev`, where pauses between the handovers of shards would keep old code answering after a save. */
+  readonly handsOverAtOnce?: boolean | undefined
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
   /** Undefined if the process cannot serve HTTP, as in the simulator. */

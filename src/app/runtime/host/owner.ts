@@ -117,7 +117,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.dispatcher = new Dispatcher(ports, router, worker, worker.values)
     this.#onReleased = onReleased
     this.ownership = new OwnershipChecker(ports, router.directory)
-    this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
+    this.#outgoing = new OutgoingHandovers(ports, (shard) => this.#hasSuccessor(shard))
     this.cpuQuotas = new CpuQuotas(ports)
     this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)
     void this.blockingHandlers.refresh()

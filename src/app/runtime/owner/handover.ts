@@ -5,9 +5,11 @@
  * Safety does not depend on any of this. If a handover fails, the new host claims the shard anyway, which fences the
  * old host.
  */
+
 import type { Clock } from '../../../common/base/ports.js'
 import type { ShardKey } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { PreparedClaim } from './ownership-checker.js'
 import type { Shard, ShardHost } from './shard.js'
@@ -25,15 +27,20 @@ const READ_OPTIONS = { timeout: 500 }
 /** The queue of shards that this host is going to release. The host keeps serving each shard until it is dequeued. */
 export class OutgoingHandovers {
   readonly #clock: Clock
+  readonly #pauseMsMax: number
   readonly #hasSuccessor: (shard: Shard) => boolean
   /** Maps each queued shard to the callbacks that wait for its release. */
   readonly #queue = new Map<Shard, (() => void)[]>()
   /** The monotonic time by which the queue should be empty. Null while nothing is being released. */
   #endMs: number | null = null
 
-  constructor(clock: Clock, hasSuccessor: (shard: Shard) => boolean) {
+  constructor(
+    { clock, handsOverAtOnce }: Pick<AppPorts, 'clock' | 'handsOverAtOnce'>,
+    hasSuccessor: (shard: Shard) => boolean,
+  ) {
     this.#hasSuccessor = hasSuccessor
     this.#clock = clock
+    this.#pauseMsMax = handsOverAtOnce ? 0 : PAUSE_MS_MAX
   }
 
   /**
@@ -65,7 +72,7 @@ export class OutgoingHandovers {
     const remainingMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
     const shouldRelease = waiting.length > 0 || this.#hasSuccessor(shard)
     const entities = shouldRelease && shard.phase === 'owned' ? shard.activations.size : 0
-    const pauseMs = Math.min(entities * MS_PER_ENTITY, remainingMs / this.#queue.size, PAUSE_MS_MAX)
+    const pauseMs = Math.min(entities * MS_PER_ENTITY, remainingMs / this.#queue.size, this.#pauseMsMax)
     this.#queue.delete(shard)
     if (shouldRelease) this.#release(shard, waiting)
     this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())

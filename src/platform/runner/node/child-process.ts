@@ -23,13 +23,14 @@ interface Assignment {
   onMessage(message: FromChild): void
 }
 
-/** One child process of a runner. It is a spare until it is assigned a release, and is never reused. */
+/** One child process of a runner. It is a spare until it is assigned a release, and never runs another. */
 export class Child {
   /** Resolves with the reason, after the process has ended and its output has been read. */
   readonly exited: Promise<string>
   /** Whether one call, task or request is blocking the process, or has ended it. See `reportInput`. */
   isInputAtFault = false
   readonly #process: ChildProcess
+  #assignment: Assignment | undefined
   #killReason: string | undefined
   #scrape: Promise<string> | undefined
   #finishScrape: (text: string) => void = () => {}
@@ -65,10 +66,20 @@ export class Child {
     return this.#process.pid
   }
 
-  /** Gives the process its release, and from then on kills it if it uses too much memory or stops responding. */
-  assign({ request, memoryMb, heartbeatTimeoutMs, logs, mayBePaused, onMessage }: Assignment): void {
+  /**
+   * Gives the process its release, and from then on kills it if it uses too much memory or stops responding. A process
+   * that has checked a release may be assigned again, as its host.
+   */
+  assign(assignment: Assignment): void {
+    const isFirst = this.#assignment === undefined
+    this.#assignment = assignment
+    if (isFirst) this.#supervise(() => this.#assignment!)
+    this.send(assignment.request)
+  }
+
+  #supervise(current: () => Assignment): void {
     for (const name of ['stdout', 'stderr'] as const) {
-      this.#process[name]?.setEncoding('utf8').on('data', (chunk: string) => logs.write(name, chunk))
+      this.#process[name]?.setEncoding('utf8').on('data', (chunk: string) => current().logs.write(name, chunk))
     }
     // Count samples instead of reading a clock, so that a pause of the runner or the machine does not count.
     let silentMs = 0
@@ -76,9 +87,10 @@ export class Child {
       silentMs = 0
       if (message?.kind === 'failed') this.kill(`failed: ${message.error}`)
       else if (message?.kind === 'metrics') this.#finishScrape(message.text)
-      else if (message !== null) onMessage(message)
+      else if (message !== null) current().onMessage(message)
     })
     const timer = setInterval(() => {
+      const { memoryMb, heartbeatTimeoutMs, mayBePaused } = current()
       silentMs = mayBePaused() ? 0 : silentMs + SAMPLE_INTERVAL_MS
       if (silentMs <= heartbeatTimeoutMs) return void this.#checkMemory(memoryMb)
       const advice = 'look for an endless loop, and make CPU-bound tasks isolated'
@@ -88,7 +100,6 @@ export class Child {
       clearInterval(timer)
       this.#finishScrape('')
     })
-    this.send(request)
   }
 
   /** Returns the host's metrics, or an empty text if it ends or is blocked. Concurrent calls share one request. */

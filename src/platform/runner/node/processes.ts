@@ -18,6 +18,7 @@ import type {
 } from '../ports.js'
 import { BundleCache } from './bundle-cache.js'
 import { expectNoSecrets } from './candidate-secrets.js'
+import { CheckedProcess } from './checked-process.js'
 import { type Child, EXITED_NORMALLY } from './child-process.js'
 import type { DebugProxy } from './debug-proxy.js'
 import { type EnvironmentDeps, environmentOf } from './environment.js'
@@ -55,6 +56,7 @@ interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {
 }
 
 interface Job {
+  readonly kind: 'check' | 'host'
   readonly source: ReleaseSource
   readonly candidate?: CandidateCheck | undefined
   readonly logs: LogCollector
@@ -67,12 +69,13 @@ interface Job {
   onMessage(message: FromChild, child: Child): void
 }
 
-/** The production `Processes`: runs each host, and each check of a release, in a child process of its own. */
+/** The production `Processes`: runs each host, and each check of a release, in a child process. */
 export class NodeProcesses implements Processes {
   readonly #deps: ProcessesDeps
   readonly #timeouts: typeof TIMEOUTS
   readonly #cache: BundleCache
   readonly #spares: SparePool
+  readonly #checked: CheckedProcess
   /** For each job, a promise that resolves when its process has ended and its last lines are stored. */
   readonly #jobs = new Map<Job, Promise<void>>()
   readonly #readyHosts = new Set<Child>()
@@ -82,7 +85,8 @@ export class NodeProcesses implements Processes {
     this.#deps = deps
     this.#timeouts = timeouts
     this.#cache = new BundleCache(deps)
-    this.#spares = new SparePool(deps.spares)
+    this.#spares = new SparePool(deps.spares, deps)
+    this.#checked = new CheckedProcess(deps.clock)
   }
 
   async inspect(
@@ -97,14 +101,20 @@ export class NodeProcesses implements Processes {
     let beforeReplay: LoadedRelease | undefined
     let subject = 'the app'
     let cancelTimer = () => {}
+    let onKept = (_reason: string) => {}
+    const kept = new Promise<string>((resolve) => {
+      onKept = resolve
+    })
+    this.#checked.discard()
     const job: Job = {
+      kind: 'check',
       source,
       candidate,
       controller,
       logs: this.#collectorFor(source, 'check'),
       memoryMb: this.#deps.memoryMb,
       request: (load) => ({ kind: 'inspect', app: source.app, ...options, ...load }),
-      onMessage: (message) => {
+      onMessage: (message, child) => {
         if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
         if (message.kind === 'migrating') {
           // Building an index can take hours, so only the deployer's timeout limits a migration.
@@ -117,7 +127,7 @@ export class NodeProcesses implements Processes {
           controller.abort('was checked')
         }
         if (message.kind !== 'replaying' && message.kind !== 'manifest') return
-        const { kind, ...reported } = message
+        const { kind, isUnused, ...reported } = message
         const row = this.#deps.debugProxy?.app === source.app ? withOneHost(reported) : reported
         if (kind === 'replaying') {
           beforeReplay = row
@@ -125,13 +135,16 @@ export class NodeProcesses implements Processes {
           return cancelTimer()
         }
         loaded = row
-        controller.abort('was checked')
+        cancelTimer()
+        if (!isUnused || !this.#mayKeepChecked(source)) return controller.abort('was checked')
+        this.#checked.keep(child, source)
+        onKept('was checked')
       },
     }
     const exited = this.#run(job).finally(() => cancelTimer())
     this.#track(job, exited, () => undefined)
     try {
-      const reason = await exited
+      const reason = await Promise.race([exited, kept])
       if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
       if (loaded !== undefined) return loaded
       const error = `${subject} ${reason}`
@@ -146,6 +159,11 @@ export class NodeProcesses implements Processes {
     }
   }
 
+  /** A host that is debugged must open its inspector before it loads the app. */
+  #mayKeepChecked({ app }: ReleaseSource): boolean {
+    return this.#deps.isDevelopment === true && this.#deps.debugProxy?.app !== app
+  }
+
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
     const { listen, advertise = listen, hostPorts, insecure, hasMetrics = false } = this.#deps
     const { app, id, generation, tasks, graceMs, requestGraceMs = graceMs, memoryMb } = launch
@@ -158,6 +176,7 @@ export class NodeProcesses implements Processes {
     let readyChild: Child | undefined
     let isStopping = false
     const job: Job = {
+      kind: 'host',
       source: launch,
       debugProxy,
       controller: new AbortController(),
@@ -220,8 +239,9 @@ export class NodeProcesses implements Processes {
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
     logs.setSecrets(secrets)
+    const checked = job.kind === 'host' ? this.#checked.take(source) : undefined
     // A new process loads the library while the bundle is downloaded.
-    const child = this.#spares.take(env)
+    const child = checked ?? this.#spares.take(env)
     signal.addEventListener('abort', () => child.kill(String(signal.reason)))
     const stopReporting = every(this.#deps.clock, DOWNLOAD_REPORT_MS, () => job.onDownloading?.())
     const location = await this.#cache

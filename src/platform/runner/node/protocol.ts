@@ -61,8 +61,8 @@ export type FromChild =
   /** The bundle has loaded, and its `migrate` hook is running. Repeated as a heartbeat. */
   | { readonly kind: 'migrating' }
   /** The bundle has loaded, and open runs are being replayed. */
-  | ({ readonly kind: 'replaying' } & LoadedRelease)
-  | ({ readonly kind: 'manifest' } & LoadedRelease)
+  | ({ readonly kind: 'replaying' } & CheckedRelease)
+  | ({ readonly kind: 'manifest' } & CheckedRelease)
   | {
       readonly kind: 'ready'
       readonly httpAddress: string | null
@@ -97,3 +97,8 @@ export interface OutputRecord {
 
 /** The pipe from a host's watchdog to its runner. Unlike messages, it works while the main thread is blocked. */
 export const WATCHDOG_FD = 5
+
+export type CheckedRelease = LoadedRelease & {
+  /** The process is as a new host would be: only top-level code has run, and no migration has to come before that. */
+  readonly isUnused?: boolean
+}

@@ -1,4 +1,4 @@
-import { constants, type Stats } from 'node:fs'
+import { constants, lstatSync, type Stats } from 'node:fs'
 import { appendFile, copyFile, link, lstat, mkdir, symlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { downloadFiles } from '../../deploy/download.js'
@@ -35,8 +35,8 @@ export class ReleaseFolder {
    */
   async unpack(index: FileIndex, openChunks: () => Promise<ChunkReader>, others: readonly ReleaseFolder[]) {
     const parents = [...index.files, ...index.links].map(({ path }) => dirname(path))
-    for (const folder of new Set([index.cwd, ...index.emptyFolders, ...parents]))
-      await mkdir(join(this.path, folder), { recursive: true })
+    const folders = new Set([index.cwd, ...index.emptyFolders, ...parents])
+    await forEach([...folders], (folder) => mkdir(join(this.path, folder), { recursive: true }))
     const missing: IndexedFile[] = []
     await forEach(index.files, async (file) => {
       if (!(await this.#reuse(file, others))) missing.push(file)
@@ -57,7 +57,7 @@ export class ReleaseFolder {
   async isIntact(): Promise<boolean> {
     let isIntact = true
     await forEach(this.#files, async (file) => {
-      if (!(await isUnchanged(file))) isIntact = false
+      if (!isUnchanged(file, await statsOf(file.path))) isIntact = false
     })
     await forEach(this.#links, async (path) => {
       if ((await statsOf(path)) === null) isIntact = false
@@ -71,13 +71,15 @@ export class ReleaseFolder {
     const path = join(this.path, file.path)
     for (const other of others) {
       const original = other.#byContent.get(key)
-      if (original === undefined || !(await isUnchanged(original))) continue
+      if (original === undefined || !isUnchanged(original, statsOfSync(original.path))) continue
       const created = isInPackage(file)
         ? link(original.path, path)
         : copyFile(original.path, path, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE)
       // The other folder may have been evicted meanwhile, or the file system may have no hard links.
       if (!(await created.then(() => true).catch(() => false))) continue
-      await this.#record(file.path, key)
+      // A hard link is the same file, so it has the size and time that have just been checked.
+      if (isInPackage(file)) this.#add({ ...original, path }, key)
+      else await this.#record(file.path, key)
       return true
     }
     return false
@@ -95,13 +97,16 @@ export class ReleaseFolder {
     await forEach(files, (file) => this.#record(file.path, contentKey(file)))
   }
 
-  async #record(name: string, key?: string): Promise<void> {
+  async #record(name: string, key: string): Promise<void> {
     const path = join(this.path, name)
     const { size, mtimeMs } = await lstat(path)
-    const file = { path, size, mtimeMs }
+    this.#add({ path, size, mtimeMs }, key)
+  }
+
+  #add(file: VerifiedFile, key: string): void {
     this.#files.push(file)
-    if (key !== undefined) this.#byContent.set(key, file)
-    this.bytes += size + BLOCK_BYTES
+    this.#byContent.set(key, file)
+    this.bytes += file.size + BLOCK_BYTES
   }
 }
 
@@ -110,8 +115,7 @@ function contentKey(file: IndexedFile): string {
   return [isInPackage(file), file.isExecutable, file.bytes, ...file.chunks].join()
 }
 
-async function isUnchanged({ path, size, mtimeMs }: VerifiedFile): Promise<boolean> {
-  const stats = await statsOf(path)
+function isUnchanged({ size, mtimeMs }: VerifiedFile, stats: Stats | null): boolean {
   return stats?.size === size && stats.mtimeMs === mtimeMs
 }
 
@@ -119,8 +123,17 @@ function statsOf(path: string): Promise<Stats | null> {
   return lstat(path).catch(() => null)
 }
 
+/** A deploy waits for this once for each file, and a trip through the thread pool costs more than the call itself. */
+function statsOfSync(path: string): Stats | null {
+  try {
+    return lstatSync(path)
+  } catch {
+    return null
+  }
+}
+
 /** Runs a few actions at a time. After a failure it waits for the others, so that none writes to a deleted folder. */
-async function forEach<T>(items: readonly T[], action: (item: T) => Promise<void>): Promise<void> {
+async function forEach<T>(items: readonly T[], action: (item: T) => Promise<unknown>): Promise<void> {
   const concurrency = 32
   for (let at = 0; at < items.length; at += concurrency) {
     const results = await Promise.allSettled(items.slice(at, at + concurrency).map(action))

@@ -2,16 +2,20 @@ import { Child } from './child-process.js'
 
 /** A new spare would compete for the CPU with the cold start that took the last one. */
 const REFILL_DELAY_MS = 1_000
+/** A save in `holdfast dev` takes longer than a cold start, because the release is first unpacked and checked. */
+const DEVELOPMENT_REFILL_DELAY_MS = 2_500
 /** Node.js reads these variables only when it starts, which a spare already has. */
 const STARTUP_VARIABLE = /^(NODE_(?!ENV$)|UV_|SSL_CERT_|OPENSSL_|LD_|LANG$|LC_)/
 
 /** Keeps processes that have already loaded the library, which is most of a cold start. */
 export class SparePool {
   readonly #spares = new Set<Child>()
+  readonly #refillDelayMs: number
   #size: number
   #timer: NodeJS.Timeout | undefined
 
-  constructor(size: number) {
+  constructor(size: number, { isDevelopment }: { readonly isDevelopment?: boolean | undefined } = {}) {
+    this.#refillDelayMs = isDevelopment ? DEVELOPMENT_REFILL_DELAY_MS : REFILL_DELAY_MS
     this.#size = size
     this.#refill()
   }
@@ -37,7 +41,7 @@ export class SparePool {
   }
 
   #refillLater(): void {
-    this.#timer ??= setTimeout(() => this.#refill(), REFILL_DELAY_MS).unref()
+    this.#timer ??= setTimeout(() => this.#refill(), this.#refillDelayMs).unref()
   }
 
   #refill(): void {

@@ -9,7 +9,7 @@ import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/maskin
 import { currentHandlerScope } from '../../../../app/process/async-context.js'
 import { handlesOneInput, reportInput } from '../../../../app/process/input-report.js'
 import { markReleaseProcess } from '../../../../app/process/release-process.js'
-import { type FromChild, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../protocol.js'
+import { type FromChild, type LoadRequest, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../protocol.js'
 import { runHost } from './host.js'
 import { LazyHostMetrics } from './lazy-metrics.js'
 import { captureConsole } from './output.js'
@@ -17,8 +17,12 @@ import { MissingPermissionsError } from './permissions.js'
 import { inspectRelease } from './release.js'
 import { appStackOf } from './stack.js'
 
+// Node.js loads this class on first use, which would delay the first HTTP request.
+void new Request('http://localhost')
+
 const send = (message: FromChild) => void process.send!(message)
 let metrics: LazyHostMetrics | undefined
+let isPrepared = false
 let stop = () => {}
 const stopped = new Promise<void>((resolve) => {
   stop = resolve
@@ -40,7 +44,10 @@ process.on('uncaughtExceptionMonitor', (error) => {
   send({ kind: 'failed', error: describeError(error) })
 })
 
-async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
+/** Runs only once, because the app's top-level code may change all of this. */
+function prepareProcess(request: LoadRequest): void {
+  if (isPrepared) return
+  isPrepared = true
   Object.assign(process.env, request.env)
   process.chdir(request.cwd)
   setMaskedTexts(request.maskedTexts)
@@ -48,6 +55,10 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
   // Enabled this late, Node.js parses the source maps of the app but not those of the library.
   process.setSourceMapsEnabled(true)
   captureConsole()
+}
+
+async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
+  prepareProcess(request)
   send({ kind: 'loading' })
   if (request.kind === 'inspect') {
     const loaded = await inspectRelease(request, send)

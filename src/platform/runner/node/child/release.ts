@@ -16,15 +16,24 @@ import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { manifestOf } from '../../../deploy/manifest.js'
 import { hasFunctions, replayOpenRuns } from '../../../deploy/replay-check.js'
-import type { FromChild, InspectRequest, LoadedRelease } from '../protocol.js'
+import type { CheckedRelease, FromChild, InspectRequest, LoadedRelease } from '../protocol.js'
 import { expectGranted, readAppUser, withTables } from './permissions.js'
 
 const HEARTBEAT_INTERVAL_MS = 1_000
 const NO_VISITORS =
   'the app has no authenticate option, so visitors get 401 for all that it exposes, and only users of a cluster with TLS are served; to admit everybody, add authenticate: () => null to defineApp'
 
-/** Runs the top-level code of a bundle, and returns its exports and configuration. */
-export async function loadRelease({ app, file }: { readonly app: string; readonly file: string }) {
+type ReleaseFile = Pick<InspectRequest, 'app' | 'file'>
+
+let loading: Promise<Release> | undefined
+
+/** Runs the top-level code of this process's bundle, unless it has run, and returns its exports and configuration. */
+export function loadRelease(release: ReleaseFile): Promise<Release> {
+  loading ??= importRelease(release)
+  return loading
+}
+
+async function importRelease({ app, file }: ReleaseFile) {
   const tables = new Set<string>()
   sdkObservers.onTableDefined = (name) => tables.add(name)
   const declare = isUnderDevRunner() ? enforceDeclaredPermissions() : null
@@ -40,7 +49,7 @@ export async function loadRelease({ app, file }: { readonly app: string; readonl
   return { module, definitions, ...parsed, permissions }
 }
 
-type Release = Awaited<ReturnType<typeof loadRelease>>
+type Release = Awaited<ReturnType<typeof importRelease>>
 
 /** Requests for a type that no host runs would only time out. */
 function expectExposedAreExported({ definitions, http }: Release): void {
@@ -70,7 +79,7 @@ function expectSomethingToRun({ definitions, http, migrate }: Release): void {
 export async function inspectRelease(
   { app, file, mayMigrate, replays }: InspectRequest,
   send: (message: FromChild) => void,
-): Promise<LoadedRelease> {
+): Promise<CheckedRelease> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
   const user = await readAppUser(app)
@@ -94,14 +103,10 @@ export async function inspectRelease(
   const manifest = manifestOf(definitions, settings, warnings, availableParallelism())
   if (!mayMigrate) {
     const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
-    if (replays === undefined || !hasFunctions(definitions)) return loaded
+    if (replays === undefined || !hasFunctions(definitions)) return { ...loaded, isUnused: migrate === undefined }
     send({ kind: 'replaying', ...loaded })
-    // A host does not crash either if a function leaves a promise to be rejected.
-    process.on('unhandledRejection', () => {})
-    return {
-      ...loaded,
-      replay: await replayOpenRuns({ db: await connect(), clock: realClock, app }, definitions, replays),
-    }
+    const { replay, isUnused } = await replayRuns(app, definitions, replays)
+    return { ...loaded, replay, isUnused: isUnused && migrate === undefined }
   }
   if (migrate === undefined) return { manifest }
   const onMigrating = () => send({ kind: 'migrating' })
@@ -110,6 +115,21 @@ export async function inspectRelease(
   setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)
   await runMigration(migrate)
   return { manifest }
+}
+
+async function replayRuns(app: string, definitions: object[], replays: NonNullable<InspectRequest['replays']>) {
+  let hasRejection = false
+  const onRejection = () => {
+    hasRejection = true
+  }
+  // A host does not crash either if a function leaves a promise to be rejected.
+  process.on('unhandledRejection', onRejection)
+  const db = await connect()
+  const replay = await replayOpenRuns({ db, clock: realClock, app }, definitions, replays)
+  if (replay.open > 0 || replay.checked > 0) return { replay, isUnused: false }
+  await db.close()
+  process.off('unhandledRejection', onRejection)
+  return { replay, isUnused: !hasRejection }
 }
 
 /** Runs the hook, and fails if it leaves work behind. The runner would kill that work, and activate the release. */
