@@ -90,6 +90,10 @@ const tasks = {
       lists: { about: 'the cost of indexes, counts and 1,000 watched lists', program: 'bench/app/lists.js' },
       workflows: { about: 'functions, graphs and DBOS, and a million waiting runs', program: 'bench/app/workflows.js' },
       serverless: { about: 'cold starts, warm throughput and sleeping apps', program: 'bench/app/serverless.js' },
+      deployed: {
+        about: 'the packed packages over HTTP, beside Hono and PostgreSQL',
+        program: 'bench/app/deployed.js',
+      },
       flux: { about: "Flux's benchmark workflows, with and without faults", program: 'bench/app/flux.js' },
     },
   },

@@ -41,23 +41,35 @@ export interface RoundOptions {
 /** The warm-up lasts as long as this many rounds. */
 export const WARM_UP_ROUNDS = 2
 
-/**
- * Measures the workloads in turn, so that a change in the machine's speed affects them alike. Every other round runs
- * backwards, so that background work such as compaction does not always burden the same successor.
- */
+/** Measures the workloads in alternating rounds. */
 export async function measureInRounds(
   workloads: readonly (Workload | RemoteWorkload)[],
   options: RoundOptions,
 ): Promise<WorkloadResult[]> {
-  const samples = new Map<Compared, Sample[]>(workloads.map((workload) => [workload, []]))
-  for (let round = 1 - WARM_UP_ROUNDS; round <= options.rounds; round++) {
-    for (const workload of round % 2 === 0 ? workloads : workloads.toReversed()) {
-      const sample = await ('sample' in workload ? workload.sample(options) : takeSample(workload, options))
-      if (round >= 1) samples.get(workload)!.push(sample)
-    }
-    if (round >= 1) process.stderr.write(`round ${round} of ${options.rounds} done\n`)
-  }
+  const samples = await alternate(workloads, { rounds: options.rounds, warmUpRounds: WARM_UP_ROUNDS }, (workload) =>
+    'sample' in workload ? workload.sample(options) : takeSample(workload, options),
+  )
   return workloads.map((workload) => summarize(workload, samples))
+}
+
+/**
+ * Measures the subjects in turn, so that a change in the machine's speed affects them alike. Every other round runs
+ * backwards, so that background work such as compaction does not always burden the same successor.
+ */
+export async function alternate<Subject, Result>(
+  subjects: readonly Subject[],
+  { rounds, warmUpRounds }: { rounds: number; warmUpRounds: number },
+  measure: (subject: Subject) => Promise<Result>,
+): Promise<Map<Subject, Result[]>> {
+  const results = new Map<Subject, Result[]>(subjects.map((subject) => [subject, []]))
+  for (let round = 1 - warmUpRounds; round <= rounds; round++) {
+    for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
+      const result = await measure(subject)
+      if (round >= 1) results.get(subject)!.push(result)
+    }
+    if (round >= 1) process.stderr.write(`round ${round} of ${rounds} done\n`)
+  }
+  return results
 }
 
 export async function takeSample(
