@@ -24,6 +24,7 @@ const STATE_PER_COPY = {
   ],
   "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
+  'never changes once its module has loaded': ['CHECKS'],
   'is always empty, and never compared': ['NOTHING_STORED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['calledByContender', 'inspectorSession', 'scopeStorage'],
