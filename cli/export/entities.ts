@@ -1,8 +1,9 @@
 import { needsReducers, type StoredCommit } from '../../src/app/model/entity/commit.js'
-import { applyDelta } from '../../src/app/model/entity/delta/format.js'
 import type { Checkpoint } from '../../src/app/model/entity/live/types.js'
 import type { LogTail } from '../../src/app/model/entity/log-tail.js'
+import { messageOf } from '../../src/app/model/entity/outcome.js'
 import { type EntityKey, elementsInIndex, entityName, keys, type ShardKey } from '../../src/app/model/entity/rows.js'
+import { storedStateOf } from '../../src/app/model/entity/stored-state.js'
 import { decode } from '../../src/app/model/entity/values.js'
 import { entityExists, type LogRow } from '../../src/app/runtime/base/log.js'
 import type { Snapshot } from '../../src/client/transactions/types.js'
@@ -34,8 +35,10 @@ function stateOf(key: EntityKey, { snapshot, commits, revision, timeMs }: LogTai
     const problem = `the state of ${entityName(key)} cannot be computed without its reducers`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; see \`holdfast app check ${key.shard.app}\``)
   }
-  const cost = { addedBytes: 0, operations: 0 }
-  let { state } = snapshot
-  for (const delta of commits.flatMap(({ deltas }) => deltas ?? [])) state = applyDelta(state, decode(delta), cost)
-  return { id: key.id, version: snapshot.schemaVersion, revision, updatedAt: new Date(timeMs), state }
+  try {
+    const state = storedStateOf({ snapshot, commits })
+    return { id: key.id, version: snapshot.schemaVersion, revision, updatedAt: new Date(timeMs), state }
+  } catch (cause) {
+    throw new HoldfastError('DATA_LOSS', `${entityName(key)} cannot be read: ${messageOf(cause)}`, { cause })
+  }
 }

@@ -7,6 +7,7 @@ import type { ClusterStatus } from '../../client/status.js'
 import type { Holdfast } from '../../client/types.js'
 import { type HealthQuery, permissionsOf, readPermissionOf } from '../deploy/health.js'
 import { type Chart, counter, gauge, nodeCharts } from './charts.js'
+import { withReadBudget } from './read-budget.js'
 
 const SAMPLE_INTERVAL_MS = 10_000
 const SAMPLES_MAX = 60
@@ -124,7 +125,7 @@ export class FigureHistory {
     const time = Date.now()
     const [cluster, apps] = await Promise.all([
       readCluster().catch(() => null),
-      readAppFigures(db, readPermissionOf(db)).catch(() => null),
+      readAppFigures(withReadBudget(db), readPermissionOf(db)).catch(() => null),
     ])
     if (cluster !== null) this.samples.push({ time, cluster, apps })
     if (this.samples.length > SAMPLES_MAX) this.samples.shift()

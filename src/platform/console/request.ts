@@ -14,6 +14,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../common/json/text.js'
 import { type AppHealth, type HealthQuery, readAppHealth, readPermissionOf } from '../deploy/health.js'
 import type { Figures } from './figures.js'
+import { withReadBudget } from './read-budget.js'
 
 export const PAGE_ROWS = 50
 export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler', 'limiter']
@@ -42,7 +43,7 @@ export class ConsoleRequest {
   #query: HealthQuery | undefined
 
   constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>, history: readonly Figures[] = []) {
-    this.db = ports.db
+    this.db = withReadBudget(ports.db)
     this.mayRead = readPermissionOf(ports.db)
     this.#history = history
     this.#ports = ports
@@ -144,7 +145,7 @@ export class ConsoleRequest {
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
-    const app = await this.#ports.open(this.text('app'), this.db)
+    const app = await this.#ports.open(this.text('app'), this.#ports.db)
     try {
       return await action(app)
     } finally {

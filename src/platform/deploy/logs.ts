@@ -13,6 +13,7 @@ import { hasShape } from '../../app/runtime/base/row-shapes.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { estimateMemoryBytes } from '../../common/base/memory-size.js'
 import type { LogLevel } from '../../common/base/ports.js'
 import { isLogBatch } from './row-shapes.js'
 
@@ -23,6 +24,8 @@ import { isLogBatch } from './row-shapes.js'
 export const APP_OUTPUT = 'app'
 
 export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
+/** A line takes up to four times its stored size in memory, so only a forged log exceeds this. */
+const READ_BYTES_MAX = 4 * LOG_RETENTION.bytes
 /** Trimming frees a little more than necessary, so that not every later write needs it again. */
 const TRIM_TARGET_RATIO = 0.95
 const TRIM_PAGE_ROWS = 256
@@ -116,11 +119,15 @@ export async function readLogs(
   const span = { start: batchKey(app, sinceMs), end: batchKey(app, Number.MAX_SAFE_INTEGER) }
   const batches: LogLine[][] = []
   let count = 0
+  let bytes = 0
   for await (const { value, version } of db.scan<LogLine[]>({ ...span, reverse: true })) {
     if (count >= limit) break
     const lines = version <= upTo ? matching(value, query) : []
     if (lines.length > 0) batches.push(lines)
     count += lines.length
+    for (const line of lines) bytes += estimateMemoryBytes(line, READ_BYTES_MAX)
+    if (bytes > READ_BYTES_MAX)
+      throw new HoldfastError('TOO_LARGE', `the log of ${app} is far larger than runners keep it; select fewer lines`)
   }
   const lines = batches.reverse().flat()
   return lines.sort((a, b) => a.time - b.time).slice(Math.max(0, count - limit))

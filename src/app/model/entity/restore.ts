@@ -2,14 +2,13 @@
 
 import { HoldfastError } from '../../../common/base/errors.js'
 import { needsReducers } from './commit.js'
-import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
 import type { LogTail } from './log-tail.js'
 import type { EntityMachine } from './machine.js'
 import { PendingWork } from './pending-work.js'
 import type { RestoreSource, Snapshot } from './rows.js'
+import { storedStateOf } from './stored-state.js'
 import { fromStoredTimer, type Timer, toStoredTimer } from './timers.js'
-import { decode } from './values.js'
 
 /** An entity as of one commit. It has no messages, because a deletion does not stop their delivery. */
 export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 'timers' | 'incarnation'> {
@@ -35,9 +34,7 @@ export function imageOf(tail: LogTail): EntityImage {
   const { snapshot, commits, revision, timeMs } = tail
   if (commits.some(needsReducers))
     throw new HoldfastError('FAILED_PRECONDITION', 'its commits have no deltas; restore a whole cluster to read it')
-  let { state } = snapshot
-  for (const delta of commits.flatMap(({ deltas }) => deltas ?? []))
-    state = applyDelta(state, decode(delta), { operations: 0 })
+  const state = storedStateOf(tail)
   // A restore counts as activity, so it starts a new expiry timer.
   const timers = PendingWork.after(tail).timers.setByHandlers().map(toStoredTimer)
   const { schemaVersion, backfilled = 0, incarnation } = snapshot

@@ -3,7 +3,7 @@ import type { AppLimits } from './limits.js'
 import type { LogPolicy } from './log-policy.js'
 
 /** A snapshot is due once the deltas take this many operations to apply. That bounds a load, which the watchdog limits. */
-const REPLAY_OPERATIONS_MAX = 500_000
+export const REPLAY_OPERATIONS_MAX = 500_000
 
 /**
  * Decides which commits of an entity get a snapshot. Snapshots are spaced so that they at most double the bytes written.

@@ -1,7 +1,6 @@
 import type { Commit } from '../../model/entity/commit.js'
 import { fromStoredCommit, type LoggedCall, needsReducers, type StoredCommit } from '../../model/entity/commit.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { applyDelta } from '../../model/entity/delta/format.js'
 import { findDifference, isEqualValue } from '../../model/entity/equality.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { emptySnapshotBefore } from '../../model/entity/log-policy.js'
@@ -10,8 +9,8 @@ import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { PendingWork } from '../../model/entity/pending-work.js'
 import type { EntityKey, PendingMessage, Snapshot } from '../../model/entity/rows.js'
+import { storedStateOf } from '../../model/entity/stored-state.js'
 import { toStoredTimer } from '../../model/entity/timers.js'
-import { decode } from '../../model/entity/values.js'
 import { hasRecord } from '../owner/calls/idempotency.js'
 
 /** An entity's state, with its version and its number of *backfills* (fields that `holdfast dev` has added to it). */
@@ -166,15 +165,13 @@ export class LogCheck {
       return { state, schemaVersion: definition.schemaVersion, backfills, isMigrated }
     }
     if (this.#definition !== undefined || this.#commits.some(needsReducers)) return null
-    let { state } = this.#snapshot
     try {
-      for (const delta of this.#commits.flatMap(({ deltas }) => deltas ?? []))
-        state = applyDelta(state, decode(delta), { operations: 0 })
+      const state = storedStateOf({ snapshot: this.#snapshot, commits: this.#commits })
+      return { state, schemaVersion, backfills, isMigrated: false }
     } catch (error) {
       this.#report(`its commits do not apply to its snapshot: ${messageOf(error)}`)
       return null
     }
-    return { state, schemaVersion, backfills, isMigrated: false }
   }
 
   #expectNoSnapshot(): void {

@@ -1,6 +1,5 @@
 /** The page of one entity. It only reads rows, so it also works without a host, and does not wake a sleeping app. */
 import { type Commit, decodeCommit, needsReducers } from '../../../app/model/entity/commit.js'
-import { applyDelta } from '../../../app/model/entity/delta/format.js'
 import type { LogTail } from '../../../app/model/entity/log-tail.js'
 import { messageOf, RejectedError } from '../../../app/model/entity/outcome.js'
 import { PendingWork } from '../../../app/model/entity/pending-work.js'
@@ -11,7 +10,7 @@ import {
   entityName,
   keys,
 } from '../../../app/model/entity/rows.js'
-import { decode } from '../../../app/model/entity/values.js'
+import { storedStateOf } from '../../../app/model/entity/stored-state.js'
 import {
   entityExists,
   readEntity,
@@ -186,16 +185,11 @@ async function readState(request: ConsoleRequest, key: EntityKey, at: LogTail | 
     const tail = typeof at === 'number' ? (await readTail(request.db, key, at)).tail : at
     if (tail === null || tail.snapshot.state === null) return { content: dim('No state'), needsHost: false }
     if (!tail.commits.some(needsReducers))
-      return { content: value(storedState(tail), { isOpen: true }), needsHost: false }
+      return { content: value(storedStateOf(tail), { isOpen: true }), needsHost: false }
     return { content: await replayedState(request, key, tail.revision), needsHost: true }
   } catch (error) {
     return { content: note('bad', messageOf(error)), needsHost: false }
   }
-}
-
-function storedState({ snapshot, commits }: LogTail): unknown {
-  const deltas = commits.flatMap((commit) => commit.deltas ?? [])
-  return deltas.reduce((state, delta) => applyDelta(state, decode(delta), { operations: 0 }), snapshot.state)
 }
 
 /** Built-in types store only events, which need the entity's reducers. */

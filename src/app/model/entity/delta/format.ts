@@ -43,6 +43,8 @@ const ITEMS_MAX = 2 ** 22
 /** Counts the work of applying deltas. A delta of a few bytes can move a whole array, or copy a whole text. */
 export interface DeltaCost {
   operations: number
+  /** For deltas that may be forged. Applying them fails before it takes more operations than this. */
+  readonly operationsMax?: number
 }
 
 /** Returns the number of operations that a splice from `before` to a value of the given length takes to apply. */
@@ -82,9 +84,10 @@ export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unk
       if (!Array.isArray(array) || !isPosition(start) || !isPosition(length)) throw malformed()
       applyEdits(array, edits, cost)
       const items = itemsOf(pieces, array)
+      const growth = Math.max(length, start + items.length) - array.length
+      charge(cost, moveCost(Math.max(items.length, growth)))
       for (let at = 0; at < items.length; at++) array[start + at] = items[at]
       array.length = length
-      cost.operations += moveCost(items.length)
       return array
     }
     case DeltaTag.splice: {
@@ -92,7 +95,8 @@ export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unk
       const old = value as string | Uint8Array
       if (!isSequence(old) || !isSequence(inserted) || !isCount(start) || !isCount(end) || start > end)
         throw malformed()
-      cost.operations += spliceCost(old, old.length - (end - start) + inserted.length)
+      if (end > old.length) throw malformed()
+      charge(cost, spliceCost(old, old.length - (end - start) + inserted.length))
       if (typeof old === 'string') return old.slice(0, start) + inserted + old.slice(end)
       return spliceBytes(old, { start, end }, inserted as Uint8Array)
     }
@@ -118,10 +122,24 @@ function applyEdits(container: object, edits: Edits, cost: DeltaCost): void {
       // An inherited property, such as `constructor`, leads to objects that the whole process shares.
       const old = Object.hasOwn(properties, key) ? properties[key] : undefined
       if (isRemoval) delete properties[key]
-      else properties[key] = applyDelta(old, delta, cost)
+      else setProperty(properties, key, applyDelta(old, delta, cost), cost)
     }
   }
   if (Array.isArray(container) && container.length > ITEMS_MAX) throw malformed()
+}
+
+function setProperty(container: Record<string, unknown>, key: string | number, value: unknown, cost: DeltaCost): void {
+  if (Array.isArray(container)) {
+    // A high index or length makes the array allocate all the items before it.
+    const growth = Number(key === 'length' ? value : key) - container.length
+    if (growth > 0) charge(cost, moveCost(growth))
+  }
+  container[key] = value
+}
+
+function charge(cost: DeltaCost, operations: number): void {
+  cost.operations += operations
+  if (cost.operationsMax !== undefined && cost.operations > cost.operationsMax) throw malformed()
 }
 
 const isPosition = countUpTo(ITEMS_MAX)
