@@ -8,6 +8,8 @@ import type { AppSpec, Plan, RolloutFailure } from './rows.js'
 export function applyRollback(spec: AppSpec, { failure }: Plan): AppSpec {
   if (failure?.generation !== spec.generation || failure.rolledBackTo === null) return spec
   const { release, rolledBackTo } = failure
+  // Any runner can write a failure, which must not activate a release that no deploy has let through.
+  if (release !== spec.release || !spec.history.includes(rolledBackTo)) return spec
   const others = spec.history.filter((each) => each !== release && each !== rolledBackTo)
   // The failed release comes last, so that it provides only the tasks that no other release has.
   const history = [rolledBackTo, ...others, release]

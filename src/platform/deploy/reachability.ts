@@ -17,9 +17,13 @@ export function isCertifiedForOthers(
   return certificateNames?.every(isOtherMachine) === true
 }
 
+export function cannotReach({ unreachable = [] }: RunnerHeartbeat, { probeAddress }: RunnerRow): boolean {
+  return probeAddress !== undefined && unreachable.includes(probeAddress)
+}
+
 /** Returns which of the runners cannot connect to `runner`, with advice, or null if all can. */
 export function explainPartition(runner: NamedRunner, runners: readonly NamedRunner[]): string | null {
-  const blocked = runners.filter(({ unreachable }) => unreachable?.includes(runner.name)).map(({ name }) => name)
+  const blocked = runners.filter((other) => cannotReach(other, runner)).map(({ name }) => name)
   if (blocked.length === 0) return null
   const advice = 'check that its machine is up, and that no firewall blocks its --host-ports'
   return `the runner ${runner.name} at ${runner.probeAddress} cannot be reached from ${blocked.join(', ')}; ${advice}`

@@ -18,8 +18,8 @@
  * | `[R, 'members', name]` | `RunnerRow` | runners of all apps |
  * | `[R, 'appMembers', app, name]` | `RunnerRow` | runners with `--apps` |
  * | `[R, 'membersChanged']` | null: rewritten with every change to these two | runners |
- * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners of all apps |
- * | `[R, 'appHeartbeats', app, name]` | `RunnerHeartbeat`, without details of other apps | runners with `--apps` |
+ * | `[R, 'heartbeats', name]` | `RunnerHeartbeat`, without details of any app | runners of all apps |
+ * | `[R, 'appHeartbeats', app, name]` | `RunnerHeartbeat`, without details of other apps | runners; one of all apps only while it has hosts of `app` |
  *
  * The `state` rows of all apps are adjacent, so that a runner follows all apps with one watch. They are grouped by kind,
  * so that a permission can cover all plans and no spec.
@@ -234,7 +234,7 @@ export interface RunnerHeartbeat {
   readonly isDraining: boolean
   /** The cluster time since which the runner has been registered without interruption. */
   readonly joinedAt?: number
-  /** The runners to whose hosts it cannot connect. */
+  /** The `probeAddress` of each runner to whose hosts it cannot connect. */
   readonly unreachable?: readonly string[]
 }
 

@@ -1,9 +1,12 @@
 /**
  * The registry of runners. A runner with `--apps` registers once for each of them, under keys that only `runner:APP` may
  * write. So no runner can pose as one of another app, or read what those report (decision 0230).
+ *
+ * A runner of all apps has one registration and heartbeat, which the users of every app may read. So it keeps the details
+ * of its hosts in a further row for each of their apps (decision 0251).
  */
 import { hasShape } from '../../app/runtime/base/row-shapes.js'
-import type { Holdfast } from '../../client/types.js'
+import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys, parseRunnerKey } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { isRunnerHeartbeat, isRunnerInfo, isRunnerRow } from './row-shapes.js'
@@ -20,8 +23,12 @@ export interface Registration extends RunnerRow, RegistrationId {
   readonly claimedApps: RunnerRow['apps']
 }
 
-/** `version` is that of the heartbeat. */
-export type ReportedRunner = Registration & RunnerHeartbeat & { readonly version: Version }
+export interface ReportedRunner extends Registration, RunnerHeartbeat {
+  /** The version of the heartbeat. */
+  readonly version: Version
+  /** For a runner of all apps, what the rows of the reader's apps say of their hosts. See `asSeenBy`. */
+  readonly details: ReadonlyMap<string, readonly ProcessReport[]>
+}
 
 export function keysOfRegistration({ app, name }: RegistrationId) {
   if (app === null) return { member: deployKeys.runner(name), heartbeat: deployKeys.runnerHeartbeat(name) }
@@ -44,20 +51,58 @@ export async function readRegistrations(db: Holdfast, apps: readonly string[] | 
   return (await Promise.all([deployKeys.runner(), ...ofApps].map(readPrefix))).flat()
 }
 
-/** Adds the last heartbeat to a registration. Returns null if that is missing or malformed. */
-export async function withHeartbeat(db: Holdfast, registration: Registration): Promise<ReportedRunner | null> {
+/**
+ * Adds the last heartbeat to a registration. Returns null if that is missing or malformed. `apps` are those of the reader,
+ * or null for all.
+ */
+export async function withHeartbeat(
+  db: Holdfast,
+  registration: Registration,
+  apps: readonly string[] | null,
+): Promise<ReportedRunner | null> {
   const heartbeat = await db.getEntry<RunnerHeartbeat>(keysOfRegistration(registration).heartbeat)
   if (heartbeat === undefined || !hasShape(heartbeat.value, isRunnerHeartbeat)) return null
   const runner = { ...heartbeat.value, ...registration, version: heartbeat.version as Version }
-  return isRunnerInfo(runner) ? runner : null
+  if (!isRunnerInfo(runner)) return null
+  const readable = appsWithDetails(runner, runner).filter((app) => apps?.includes(app) ?? true)
+  return { ...runner, details: await readDetails(db, runner.name, readable) }
 }
 
-/** Returns the heartbeat for one registration. Of the hosts of other apps, it tells only the memory that they take. */
-export function heartbeatFor({ app }: RegistrationId, heartbeat: RunnerHeartbeat): RunnerHeartbeat {
-  if (app === null) return heartbeat
-  const own = heartbeat.processes.filter((process) => process.app === app)
-  const others = heartbeat.processes.filter((process) => process.app !== app && isRunning(process))
-  return { ...heartbeat, processes: [...own, ...others.map(withoutDetails)] }
+async function readDetails(db: Holdfast, name: string, apps: readonly string[]): Promise<ReportedRunner['details']> {
+  const details = new Map<string, readonly ProcessReport[]>()
+  const read = async (app: string) => {
+    const row = (await db.getEntry<RunnerHeartbeat>(deployKeys.appRunnerHeartbeat(app, name)))?.value
+    if (row !== undefined && hasShape(row, isRunnerHeartbeat)) details.set(app, row.processes)
+  }
+  await Promise.all(apps.map(read))
+  return details
+}
+
+/** Adds the details of one app's hosts. Any runner of that app may have written them, so no other app relies on them. */
+export function asSeenBy(app: string, runner: ReportedRunner): ReportedRunner {
+  const own = runner.details.get(app)
+  if (own === undefined) return runner
+  return { ...runner, processes: [...own, ...runner.processes.filter((process) => process.app !== app)] }
+}
+
+/** Lists the apps for which a heartbeat has a further row. */
+export function appsWithDetails({ app }: RegistrationId, { processes }: RunnerHeartbeat): string[] {
+  return app === null ? [...new Set(processes.map((process) => process.app))] : []
+}
+
+/** Returns the writes of one registration's heartbeat. Of the hosts of other apps, a row tells only their memory. */
+export function heartbeatWrites(id: RegistrationId, heartbeat: RunnerHeartbeat): BatchOperation[] {
+  const put = (app: string | null, processes: readonly ProcessReport[]) => ({
+    put: keysOfRegistration({ app, name: id.name }).heartbeat,
+    value: { ...heartbeat, processes },
+  })
+  const processesOf = (app: string) => heartbeat.processes.filter((process) => process.app === app)
+  if (id.app === null) {
+    const details = appsWithDetails(id, heartbeat).map((app) => put(app, processesOf(app)))
+    return [put(null, heartbeat.processes.map(withoutDetails)), ...details]
+  }
+  const others = heartbeat.processes.filter((process) => process.app !== id.app && isRunning(process))
+  return [put(id.app, [...processesOf(id.app), ...others.map(withoutDetails)])]
 }
 
 function withoutDetails(process: ProcessReport): ProcessReport {

@@ -11,7 +11,7 @@ import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
 import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
-import { readRegistrations, withHeartbeat } from './runner-registry.js'
+import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
 import { hasDeployment, readAppRows } from './spec.js'
 import type { AppStatus, DeployContext } from './types.js'
 
@@ -23,7 +23,8 @@ export type RunnerInfo = RunnerRow & RunnerHeartbeat & { readonly name: string }
 
 /** Lists the runners of an app that have written a heartbeat shortly before `nowMs`. */
 export async function readRunners(db: Holdfast, app: string, nowMs: number): Promise<RunnerInfo[]> {
-  return (await readLiveRegistrations(db, [app], nowMs)).filter((runner) => runsApp(runner, app))
+  const runners = await readLiveRegistrations(db, [app], nowMs)
+  return runners.filter((runner) => runsApp(runner, app)).map((runner) => asSeenBy(app, runner))
 }
 
 /** Like `readRunners`, for several apps, or with null for all. A runner appears once for each of its registrations. */
@@ -31,9 +32,9 @@ export async function readLiveRegistrations(
   db: Holdfast,
   apps: readonly string[] | null,
   nowMs: number,
-): Promise<RunnerInfo[]> {
+): Promise<ReportedRunner[]> {
   const registrations = await readRegistrations(db, apps)
-  const runners = await Promise.all(registrations.map((each) => withHeartbeat(db, each)))
+  const runners = await Promise.all(registrations.map((each) => withHeartbeat(db, each, apps)))
   return runners.filter((each) => each !== null).filter(({ version }) => nowMs - versionMs(version) < RUNNER_LISTED_MS)
 }
 

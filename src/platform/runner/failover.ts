@@ -10,7 +10,11 @@ const FAILOVER_HOSTS = 2
  * wait for the runner to expire, and then start. The app's load does not need the second host, so that takes only memory
  * which is free, and never counts as unplaced. Pure.
  */
-export function hostsForFailover(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): number {
+export function hostsForFailover(
+  situation: Situation,
+  runners: RunnerViews,
+  hasStarvedApp: (runner: string) => boolean,
+): number {
   const { plan, release, manifest } = situation
   const { maxHosts, memoryMb } = manifest.settings
   const hosts = plan.hosts.filter((host) => isActive(host) && host.tasks === null)
@@ -24,7 +28,7 @@ export function hostsForFailover(situation: Situation, runners: RunnerViews, isM
   // A runner on which the release has just crashed may be misconfigured.
   const suspects = plan.crashes.find((crash) => crash.release === release)?.runners ?? []
   const candidates = [...runners].filter(([name, { freeMb, isDraining }]) => {
-    const hasRoom = freeMb >= memoryMb && !isMemoryShort && !suspects.includes(name)
+    const hasRoom = freeMb >= memoryMb && !hasStarvedApp(name) && !suspects.includes(name)
     return !isDraining && (used.has(name) || hasRoom)
   })
   return candidates.length >= FAILOVER_HOSTS ? Math.min(FAILOVER_HOSTS, maxHosts) : 1

@@ -60,7 +60,7 @@ export class HttpRoutes {
     const ready = this.#readyHosts(app)
     return (
       ready.length === 0 ||
-      ready.some(({ runner }) => this.prober.isReachable(runner) || membership.isLate(app, runner))
+      ready.some(({ runner }) => this.#answersProbes(app, runner) || membership.isLate(app, runner))
     )
   }
 
@@ -93,7 +93,7 @@ export class HttpRoutes {
     const { membership } = this.#deps
     for (const [key, { state, host, lost }] of this.#used) {
       const isReplaced = host.runner !== membership.name && state.plan.lostHosts.includes(host.id)
-      const isLost = isReplaced || !this.prober.isReachable(host.runner) || membership.isCutOff
+      const isLost = isReplaced || !this.#answersProbes(state.app, host.runner) || membership.isCutOff
       if (isLost || !state.plan.hosts.some(({ id }) => id === host.id)) this.#used.delete(key)
       if (isLost) lost.abort()
     }
@@ -105,7 +105,11 @@ export class HttpRoutes {
   }
 
   #canReach(app: string, { runner }: PlannedHost): boolean {
-    return this.#deps.membership.isConfirmed(app, runner) && this.prober.isReachable(runner)
+    return this.#deps.membership.isConfirmed(app, runner) && this.#answersProbes(app, runner)
+  }
+
+  #answersProbes(app: string, runner: string): boolean {
+    return this.#deps.membership.probeAddressesOf(app, runner).every((address) => this.prober.isReachable(address))
   }
 
   #usableHosts(app: string): PlannedHost[] {
@@ -140,19 +144,17 @@ export class HttpRoutes {
    * This machine connects to the hosts of an app if it has an HTTP port for it, or one of its hosts. An unreachable runner
    * stays a target after it has lost its hosts, so that it gets no new ones until it has recovered.
    */
-  #probeTargets(): Map<string, Set<string>> {
+  #probeTargets(): Map<string, string> {
     const { membership, apps, httpApps } = this.#deps
     const wanted = new Set(this.prober.unreachable)
     for (const [app, { plan }] of apps) {
       const runners = plan.hosts.map(({ runner }) => runner)
-      if (httpApps.includes(app) || runners.includes(membership.name)) for (const runner of runners) wanted.add(runner)
+      if (!httpApps.includes(app) && !runners.includes(membership.name)) continue
+      for (const address of runners.flatMap((runner) => membership.probeAddressesOf(app, runner))) wanted.add(address)
     }
-    const targets = new Map<string, Set<string>>()
+    const targets = new Map<string, string>()
     for (const { name, probeAddress } of membership.confirmedPeers) {
-      if (!wanted.has(name) || probeAddress === undefined) continue
-      const addresses = targets.get(name) ?? new Set<string>()
-      addresses.add(probeAddress)
-      targets.set(name, addresses)
+      if (probeAddress !== undefined && wanted.has(probeAddress)) targets.set(probeAddress, name)
     }
     return targets
   }

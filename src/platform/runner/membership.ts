@@ -8,7 +8,9 @@ import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { type RunnerHeartbeat, type RunnerRow, runsApp } from '../deploy/rows.js'
 import {
-  heartbeatFor,
+  appsWithDetails,
+  asSeenBy,
+  heartbeatWrites,
   keysOfRegistration,
   type Registration,
   type RegistrationId,
@@ -66,6 +68,8 @@ export class Membership {
   #members: readonly Registration[] = []
   /** By name, the last heartbeats of the expired runners that are still registered. */
   readonly #expired = new Map<string, Version>()
+  /** The apps for which this runner may have a row of details, which it must delete once it has none of their hosts. */
+  readonly #detailedApps = new Set<string>()
   #markerVersion = 0
   #peers: readonly Peer[] = []
   /** The version of the marker for which `#peers` was read. */
@@ -128,7 +132,8 @@ export class Membership {
 
   /** Returns the live runners of an app. This one comes first, and so wins ties: its hosts start fastest. */
   runnersOf(app: string): RunnerInfo[] {
-    return [{ name: this.name, ...this.#row, ...this.#report() }, ...this.#peers.filter((peer) => runsApp(peer, app))]
+    const peers = this.#peers.filter((peer) => runsApp(peer, app)).map((peer) => asSeenBy(app, peer))
+    return [{ name: this.name, ...this.#row, ...this.#report() }, ...peers]
   }
 
   /** An app's scaler is the first of its runners in rendezvous hash order. */
@@ -148,6 +153,10 @@ export class Membership {
     return this.#peersNamed(app, name).some(({ version }) => this.#heartbeatMs - versionMs(version) > RECENT_MS)
   }
 
+  probeAddressesOf(app: string, name: string): string[] {
+    return this.#peersNamed(app, name).flatMap(({ probeAddress }) => probeAddress ?? [])
+  }
+
   /** Whether a runner of `app` says that it runs `otherApp` too. The rows of `otherApp` could claim that of any runner. */
   alsoRuns(app: string, name: string, otherApp: string): boolean {
     if (name === this.name || otherApp === app) return true
@@ -161,7 +170,8 @@ export class Membership {
 
   async leave(timeout: number): Promise<void> {
     this.#hasLeft = true
-    await this.#ports.db.batch(removal(this.#ownIds), { codec: 'msgpack', timeout })
+    const details = removalOfDetails(this.name, [...this.#detailedApps])
+    await this.#ports.db.batch([...removal(this.#ownIds), ...details], { codec: 'msgpack', timeout })
   }
 
   async #timeAnswer(request: () => Promise<void>): Promise<void> {
@@ -223,13 +233,18 @@ export class Membership {
       this.#members.some(({ app, name }) => app === id.app && name === id.name),
     )
     const report = this.#report()
+    const detailed = new Set(this.#ownIds.flatMap((id) => appsWithDetails(id, report)))
+    const vacated = [...this.#detailedApps].filter((app) => !detailed.has(app))
+    for (const app of detailed) this.#detailedApps.add(app)
     const register = (id: RegistrationId) => ({ put: keysOfRegistration(id).member, value: this.#row })
     const version = await tryBatch(db, [
       ...(checksMarker ? [{ check: deployKeys.runnersChanged(), ifVersion: this.#markerVersion }] : []),
-      ...this.#ownIds.map((id) => ({ put: keysOfRegistration(id).heartbeat, value: heartbeatFor(id, report) })),
+      ...this.#ownIds.flatMap((id) => heartbeatWrites(id, report)),
+      ...removalOfDetails(this.name, vacated),
       ...(isMember ? [] : [...this.#ownIds.map(register), MEMBERS_CHANGED]),
     ])
     if (version === null) return false
+    for (const app of vacated) this.#detailedApps.delete(app)
     const ms = versionMs(version as Version)
     if (ms - this.#heartbeatMs > GAP_MS) this.#steadySinceMs = ms
     this.#joinedMs ||= ms
@@ -242,7 +257,7 @@ export class Membership {
   /** Returns the peer if it is alive, and removes it otherwise. */
   async #checkPeer(member: Registration): Promise<Peer[]> {
     const { db, logger } = this.#ports
-    const peer = await withHeartbeat(db, member)
+    const peer = await withHeartbeat(db, member, this.#row.apps)
     if (peer === null) return []
     // Removing a runner without processes by mistake costs nothing, so it gets no allowance for an outage.
     // Nor does one that has expired before, and that we could not remove.
@@ -255,7 +270,8 @@ export class Membership {
       return []
     }
     const isSilent = { check: keysOfRegistration(peer).heartbeat, ifVersion: peer.version }
-    if ((await tryBatch(db, [isSilent, ...removal([peer])])) === null) return [peer]
+    const details = removalOfDetails(peer.name, appsWithDetails(peer, peer))
+    if ((await tryBatch(db, [isSilent, ...removal([peer]), ...details])) === null) return [peer]
     logger.log('warn', `the runner ${peer.name} sends no heartbeats, so other runners take over its apps`)
     return []
   }
@@ -268,4 +284,8 @@ function labelOf({ app, name }: RegistrationId): string {
 function removal(ids: readonly RegistrationId[]): BatchOperation[] {
   const keys = ids.flatMap((id) => Object.values(keysOfRegistration(id)))
   return [...keys.map((key) => ({ delete: key })), MEMBERS_CHANGED]
+}
+
+function removalOfDetails(name: string, apps: readonly string[]): BatchOperation[] {
+  return apps.map((app) => ({ delete: deployKeys.appRunnerHeartbeat(app, name) }))
 }

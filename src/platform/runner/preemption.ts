@@ -27,16 +27,21 @@ export function preemptibleHosts(situation: Situation, maySleep: boolean): numbe
   return [...surplus, ...providers].map(({ id }) => id)
 }
 
-/** Chooses the hosts to stop for one starved app. Returns null if stopping hosts would not help any. */
+/**
+ * Chooses the hosts to stop for one starved app. Returns null if stopping hosts would not help any. `runners` and `hasApp`
+ * must come from the rows of the scaler's own app, because those of another app can name any runner (decision 0250).
+ */
 export function choosePreemption(
   plans: ReadonlyMap<string, Plan>,
-  runnersOf: (app: string) => RunnerViews,
+  runners: RunnerViews,
+  hasApp: (runner: string, app: string) => boolean,
 ): Preemption | null {
   const apps = sortedByName(plans)
+  const appsOn = (runner: string) => apps.filter(([app]) => hasApp(runner, app))
   for (const [app, { starvedMb }] of apps.filter(([, plan]) => plan.starvedMb > 0)) {
-    const [best] = sortedByName(runnersOf(app))
-      .filter(([, { isDraining }]) => !isDraining)
-      .flatMap(([runner, { freeMb }]) => makeRoom(apps, runner, starvedMb - freeMb) ?? [])
+    const [best] = sortedByName(runners)
+      .filter(([runner, { isDraining }]) => !isDraining && hasApp(runner, app))
+      .flatMap(([runner, { freeMb }]) => makeRoom(appsOn(runner), runner, starvedMb - freeMb) ?? [])
       .sort((a, b) => a.victims.length - b.victims.length)
     if (best !== undefined) return best
   }

@@ -8,11 +8,8 @@ const UNREACHABLE_TICKS = 8
 const PROBE_INTERVAL_TICKS = 2
 
 interface ProberDeps extends Pick<RunnerPorts, 'clock' | 'logger' | 'probe'> {
-  /**
-   * Returns the addresses to probe, by runner. There are several only if a runner of another app has taken its name. One
-   * answer is enough, so that such an impostor cannot make it unreachable.
-   */
-  targets(): ReadonlyMap<string, ReadonlySet<string>>
+  /** Returns the addresses to probe, each with the name of its runner. A name is only unique within an app. */
+  targets(): ReadonlyMap<string, string>
   /** Called when a runner has become reachable or unreachable. */
   onChange(): void
 }
@@ -29,6 +26,7 @@ interface Machine {
  */
 export class Prober {
   readonly #deps: ProberDeps
+  /** By address. */
   readonly #machines = new Map<string, Machine>()
   #cancelTimer: (() => void) | null = null
 
@@ -37,11 +35,11 @@ export class Prober {
   }
 
   get unreachable(): string[] {
-    return [...this.#machines.keys()].filter((runner) => !this.isReachable(runner))
+    return [...this.#machines.keys()].filter((address) => !this.isReachable(address))
   }
 
-  isReachable(runner: string): boolean {
-    return (this.#machines.get(runner)?.silentTicks ?? 0) < UNREACHABLE_TICKS
+  isReachable(address: string): boolean {
+    return (this.#machines.get(address)?.silentTicks ?? 0) < UNREACHABLE_TICKS
   }
 
   /** Starts probing, which stops by itself when there are no targets. */
@@ -51,42 +49,42 @@ export class Prober {
 
   close(): void {
     this.#cancelTimer?.()
-    for (const runner of this.#machines.keys()) this.#forget(runner)
+    for (const address of this.#machines.keys()) this.#forget(address)
   }
 
   #tick(): void {
     const targets = this.#deps.targets()
     this.#cancelTimer = targets.size === 0 ? null : this.#deps.clock.setTimer(TICK_MS, () => this.#tick())
-    for (const runner of this.#machines.keys()) if (!targets.has(runner)) this.#forget(runner)
-    for (const [runner, addresses] of targets) this.#tickMachine(runner, [...addresses])
+    for (const address of this.#machines.keys()) if (!targets.has(address)) this.#forget(address)
+    for (const [address, runner] of targets) this.#tickMachine(address, runner)
   }
 
-  #tickMachine(runner: string, addresses: readonly string[]): void {
-    const machine = this.#machines.get(runner) ?? { silentTicks: 0, cancels: [] }
-    this.#machines.set(runner, machine)
+  #tickMachine(address: string, runner: string): void {
+    const machine = this.#machines.get(address) ?? { silentTicks: 0, cancels: [] }
+    this.#machines.set(address, machine)
     machine.silentTicks++
     const { silentTicks, cancels } = machine
     const isInDoubt = silentTicks > PROBE_INTERVAL_TICKS && silentTicks < UNREACHABLE_TICKS
     if (isInDoubt || silentTicks % PROBE_INTERVAL_TICKS === 0)
-      for (const address of addresses) cancels.push(this.#deps.probe(address, () => this.#onAccepted(runner, machine)))
+      cancels.push(this.#deps.probe(address, () => this.#onAccepted(runner, machine)))
     // Giving up replaces the probes' connection. Doing that sooner would hide that the visitors' connections are dead too.
-    while (cancels.length > UNREACHABLE_TICKS * addresses.length) cancels.shift()!()
+    while (cancels.length > UNREACHABLE_TICKS) cancels.shift()!()
     if (silentTicks !== UNREACHABLE_TICKS) return
     const advice = 'check that its machine is up, and that no firewall blocks its --host-ports'
-    this.#deps.logger.log('warn', `the runner ${runner} cannot be reached at ${addresses.join(' or ')}; ${advice}`)
+    this.#deps.logger.log('warn', `the runner ${runner} cannot be reached at ${address}; ${advice}`)
     this.#deps.onChange()
   }
 
   #onAccepted(runner: string, machine: Machine): void {
-    const wasReachable = this.isReachable(runner)
+    const wasReachable = machine.silentTicks < UNREACHABLE_TICKS
     machine.silentTicks = 0
     if (wasReachable) return
     this.#deps.logger.log('info', `the runner ${runner} can be reached again`)
     this.#deps.onChange()
   }
 
-  #forget(runner: string): void {
-    for (const cancel of this.#machines.get(runner)!.cancels) cancel()
-    this.#machines.delete(runner)
+  #forget(address: string): void {
+    for (const cancel of this.#machines.get(address)!.cancels) cancel()
+    this.#machines.delete(address)
   }
 }

@@ -5,6 +5,7 @@ import { coalesced, every } from '../../app/runtime/base/timing.js'
 import { Waker } from '../../app/runtime/routing/waker.js'
 import { onAbort } from '../../common/base/abort.js'
 import { deployKeys, parseStateKey } from '../../common/base/app-keys.js'
+import { cannotReach } from '../deploy/reachability.js'
 import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { AppState } from './app-state.js'
 import { HttpRoutes } from './http-routes.js'
@@ -145,8 +146,10 @@ class RunnerImpl implements Runner, ScalerServices {
     const starting = [...this.#apps.values()].flatMap((state) =>
       state.plan.hosts.filter(({ phase }) => phase === 'starting').map((host) => ({ ...host, app: state.app })),
     )
-    const views = this.membership.runnersOf(app).map((runner) => {
-      const { name, memoryMb, isDraining, joinedAt = 0, processes, unreachable = [] } = runner
+    const runners = this.membership.runnersOf(app)
+    const views = runners.map((runner) => {
+      const { name, memoryMb, isDraining, joinedAt = 0, processes } = runner
+      const unreachable = runners.filter((other) => cannotReach(runner, other)).map((other) => other.name)
       const unreportedMb = starting
         .filter(
           (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),

@@ -94,7 +94,13 @@ export class Scaler {
     const { db, app, spec, plan } = this.#state
     const versions = { ...this.#state.versions }
     this.#quietUntilMs = 0
-    if (spec === null || spec.generation < plan.generation) return
+    if (spec === null) return
+    if (Math.max(plan.generation, plan.served) > spec.generation) {
+      // Usually our copy of the spec is late, and this write fails. Otherwise the plan is forged, and would block all deploys.
+      const { generation } = spec
+      await this.#write({ ...plan, generation, served: Math.min(plan.served, generation) }, versions)
+      return
+    }
     if (versions.plan !== this.#planVersion) {
       // Another scaler wrote this plan. It may know runners that we do not, and may have seen hosts come and go.
       await membership.refresh()
@@ -135,8 +141,7 @@ export class Scaler {
     const connected = stopPartitionedHosts(plan, runners)
     const situation = this.#describe({ nowMs, plan: connected, release: spec.release }, manifests, runners)
     this.#situation = situation
-    const isMemoryShort =
-      plan.hosts.length > 0 && [...this.#services.plans().values()].some(({ starvedMb }) => starvedMb > 0)
+    const isMemoryShort = plan.hosts.length > 0 && this.#starvedApps().length > 0
     const { isAwake, ...why } = this.#judge(situation, isMemoryShort)
     const usable = withoutPartitionedMemory(connected, runners)
     const next = isAwake ? this.#scale(situation, usable, isMemoryShort) : this.#sleep(plan)
@@ -169,9 +174,12 @@ export class Scaler {
   }
 
   #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {
-    const forFailover = this.#isPaused ? 1 : hostsForFailover(situation, runners, isMemoryShort)
-    const count = Math.max(this.#autoscaler.update(situation), forFailover)
     const { app } = this.#state
+    const hasApp = (runner: string, other: string) => this.#services.membership.alsoRuns(app, runner, other)
+    const starved = this.#starvedApps()
+    const hasStarvedApp = (runner: string) => starved.some((other) => hasApp(runner, other))
+    const forFailover = this.#isPaused ? 1 : hostsForFailover(situation, runners, hasStarvedApp)
+    const count = Math.max(this.#autoscaler.update(situation), forFailover)
     if (!isMemoryShort) {
       const plan = rebalance(app, situation, runners)
       return { ...planHosts({ ...situation, plan }, runners, count), preemptible: [] }
@@ -179,9 +187,13 @@ export class Scaler {
     const maySleep = (this.#dueTracker.due?.atMs ?? 0) > situation.nowMs + START_EARLY_MS
     const plan = { ...situation.plan, preemptible: preemptibleHosts(situation, maySleep) }
     const { runner, victims = [] } =
-      choosePreemption(this.#services.plans().set(app, plan), (name) => this.#services.runnerViews(name)) ?? {}
+      choosePreemption(this.#services.plans().set(app, plan), this.#services.runnerViews(app), hasApp) ?? {}
     const stopped = plan.hosts.filter(({ id }) => victims.some((victim) => victim.app === app && victim.id === id))
     return stopped.length > 0 ? stopHosts(plan, stopped) : planHosts({ ...situation, plan }, runners, count, runner)
+  }
+
+  #starvedApps(): string[] {
+    return [...this.#services.plans()].filter(([, { starvedMb }]) => starvedMb > 0).map(([app]) => app)
   }
 
   #judge(situation: Situation, isMemoryShort: boolean): Verdict {
