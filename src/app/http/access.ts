@@ -319,6 +319,11 @@ export class Access {
     return guard?.allows(this.#principal!, permission, type) ?? true
   }
 
+  auditPresence(id: string): void {
+    const { guard, type } = this.#policy
+    guard?.auditPresence(this.#principal!, { type, id })
+  }
+
   /** Authorizes, makes and audits a change. */
   async change<T>(action: Action, call: () => Promise<T>): Promise<T> {
     const { guard, type, permission } = this.#policy

@@ -78,6 +78,12 @@ export class GatewayGuard {
     return reply
   }
 
+  /** Presence runs an entity's handlers, so it is audited like a call, under the name that hosts give it. */
+  auditPresence(principal: Principal, { type, id }: { type: string; id: string }): void {
+    if (!principal.auditsCalls(this.#app)) return
+    principal.logCall('leases', 'OK', { app: this.#app, type, idHash: hash(id), isRepair: false })
+  }
+
   allows(principal: Principal, permission: AppVerb, type: string): boolean {
     return principal.identity.permissions().allowsApp(permission, this.#app, type)
   }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { expose, type RunningApp } from '../../../src/app/index.js'
+import { entity, expose, type RunningApp } from '../../../src/app/index.js'
 import { Cart } from '../../app/http/fixtures.js'
 import { connectPage, FRIEND, postWithH2c } from '../../app/http/socket-suite.js'
 import { TlsFixture } from './fixture.js'
@@ -11,14 +11,25 @@ const OPTIONS = {
   expose: [expose(Cart, { commands: ['add', 'whoAmI'], authorize: 'everybody' })],
   cors: { origins: [FRIEND], sockets: true },
 }
+const Room = entity(
+  'room',
+  { initialState: () => ({ visits: 0 }), events: { visited: (state) => void state.visits++ } },
+  {
+    createdBy: 'any',
+    commands: { visit: (ctx) => ctx.emit('visited') },
+    views: { visits: (state) => state.visits },
+    presence: { onConnect: (ctx) => ctx.emit('visited') },
+  },
+)
 const fixture = new TlsFixture()
 let app: RunningApp
 
 beforeAll(async () => {
-  await fixture.start(1, { ann: ['call:app/*'], viewer: ['view:app/*'] })
+  await fixture.start(1, { ann: ['call:app/*', 'view:app/room'], viewer: ['view:app/*'] })
   app = await fixture.open(await fixture.as('host-app'), {
     ...OPTIONS,
-    entities: [Cart],
+    expose: [...OPTIONS.expose, expose(Room, { views: ['visits'], authorize: 'everybody' })],
+    entities: [Cart, Room],
     http: '127.0.0.1:0',
     fetch: async (_, { authenticate }) => Response.json(await authenticate()),
   })
@@ -36,6 +47,16 @@ describe('a gateway with TLS', () => {
     ["of another site that uses its visitor's certificate", 'user-ann', FRIEND, 'UNAUTHENTICATED'],
   ])('refuses a page %s', async (_, certName, origin, code) => {
     await expect(connectPage(app.url!, { ...fixture.files(certName), origin }).whoAmI()).rejects.toMatchObject({ code })
+  })
+
+  it('audits who becomes present, and not who only views', async () => {
+    await app.entity(Room, 'lobby').visit()
+    for (const user of ['viewer', 'ann']) {
+      const { client } = connectPage(app.url!, fixture.files(`user-${user}`))
+      await new Promise((resolve) => client.entity('room', 'lobby').watch('visits', resolve))
+    }
+    const lines = fixture.logged('audit').filter(({ type }) => type === 'room')
+    expect(lines).toMatchObject([{ user: 'ann', action: 'leases' }])
   })
 
   it('serves an upgrade to another protocol as an ordinary request', async () => {

@@ -19,7 +19,7 @@ const RESPONSIVE_MS = 5_000
 /** What presence needs from a request that watches an entity. */
 interface Watch {
   readonly message: { readonly type: string; readonly id?: string | undefined }
-  readonly access: Pick<Access, 'caller' | 'hasPermission'>
+  readonly access: Pick<Access, 'caller' | 'hasPermission' | 'auditPresence'>
   /** Aborted with an `EndReason`. */
   readonly signal: AbortSignal
   fail(error: unknown): void
@@ -65,6 +65,7 @@ export class SocketPresence {
     this.#onStarted(watch)
     if (!makesPresent) return
     const address = { type: watch.message.type, id: watch.message.id! }
+    watch.access.auditPresence(address.id)
     const name = nameOf(address)
     const held = this.#held.get(name) ?? this.#acquire(address, watch.access.caller!)
     held.watches.add(watch)

@@ -61,7 +61,7 @@ describe('a page that watches an entity', () => {
     withRoom(async ({ world, log }) => {
       for (const caller of ['viewer', 'player']) {
         const presence = new SocketPresence({ app: world.fixture.app, silenceMs: () => 0 })
-        const access = { caller, hasPermission: () => caller === 'player' }
+        const access = { caller, auditPresence() {}, hasPermission: () => caller === 'player' }
         const watch = { message: { type: 'room', id: 'a' }, access, signal: new AbortController().signal, fail() {} }
         presence.expect(watch)
         presence.hold(watch)
