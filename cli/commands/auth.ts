@@ -44,10 +44,14 @@ export function authCommand(context: Context): Command {
 
   const importAll = clusterCommand('import', {
     summary: 'replace all users and roles with an export read from standard input',
+    details: `
+It also replaces the key that signs tokens, which revokes them all, even if no user changes.`,
     examples: ['holdfast auth import < auth.json'],
   }).action(async (options: ClusterOptions) => {
     const bytes = await buffer(inputOf(terminal))
-    await changeAuth(context, options, { message: 'replaced all users and roles' }, (auth) => auth.load(bytes))
+    await changeAuth(context, options, { message: 'replaced all users and roles, and revoked all tokens' }, (auth) =>
+      auth.load(bytes),
+    )
   })
 
   return commandGroup('auth', {}, [login, whoami, exportAll, importAll])

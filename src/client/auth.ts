@@ -83,7 +83,7 @@ export interface AuthApi {
   deleteRole(name: string): Promise<{ changed: boolean }>
   /** Exports all users and roles as UTF-8 JSON, including password hashes. Requires the `backup` permission. */
   dump(): Promise<Uint8Array>
-  /** Replaces all users and roles with the result of `dump`. */
+  /** Replaces all users and roles with the result of `dump`. It revokes all tokens, even if nothing else changes. */
   load(dump: Uint8Array): Promise<{ changed: boolean }>
 }
 

@@ -30,7 +30,8 @@ export function signToken(content: TokenClaims, key: string): string {
  */
 export function verifyToken(token: string, key: string): TokenClaims {
   const [, content = ''] = token.split('.')
-  if (!constantTimeEqual(token, signed(content, key))) throw unauthenticated('the token was not issued by this cluster')
+  if (!constantTimeEqual(token, signed(content, key)))
+    throw unauthenticated('the token was not issued by this cluster, or has been revoked')
   return JSON.parse(Buffer.from(content, 'base64url').toString()) as TokenClaims
 }
 

@@ -50,6 +50,8 @@ interface VerifiedClaim {
    */
   readonly stamp: string
   readonly untilMs?: number
+  /** For a token, the key that has signed it. */
+  readonly signedWith?: string
 }
 
 /**
@@ -122,9 +124,9 @@ export class UserStore {
 
   /**
    * Updates the policy by compare-and-swap, then waits until all cached copies have expired. Returns whether it
-   * changed.
+   * changed. With `revokesTokens`, the same write replaces the key that signs tokens.
    */
-  async change(edit: PolicyEdit, call: PolicyCallOptions): Promise<boolean> {
+  async change(edit: PolicyEdit, call: PolicyCallOptions, { revokesTokens = false } = {}): Promise<boolean> {
     const untilMs = this.#clock.monotonicMs() + call.timeout
     const remaining = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
     for (;;) {
@@ -132,11 +134,14 @@ export class UserStore {
       const { users, roles } = await edit(stored.policy)
       checkPolicy({ users, roles })
       const differs = JSON.stringify({ users, roles }) !== JSON.stringify(stored.policy)
-      if (differs && !(await this.#replace(stored, { users, roles }, remaining()))) continue
+      const key = revokesTokens ? randomText() : stored.key
+      const needsWrite = differs || revokesTokens
+      if (needsWrite && !(await this.#replace({ version: stored.version, key }, { users, roles }, remaining())))
+        continue
       // Wait even if nothing differs, because another call may have just made the same change.
       if (differs || stored.version !== NO_VERSION)
         await new Promise<void>((resolve) => this.#clock.setTimer(LEASE_MS, resolve))
-      return differs
+      return needsWrite
     }
   }
 
@@ -189,7 +194,7 @@ export class UserStore {
     const login = parseAuthorization(claim.authorization ?? '')
     if ('token' in login) {
       const content = verifyToken(login.token, key)
-      if (content.app === null || content.app === app) return content
+      if (content.app === null || content.app === app) return { ...content, signedWith: key }
       throw unauthenticated(`the token is valid only at the hosts of ${content.app}`)
     }
     const { hash = null, stamp = '' } = byName.get(login.user)?.user ?? {}
@@ -197,10 +202,14 @@ export class UserStore {
     throw unauthenticated('the user or the password is wrong')
   }
 
-  #permissionsOf({ byName, policy }: StoredPolicy, { user, stamp, untilMs }: VerifiedClaim): Permissions {
+  #permissionsOf(
+    { byName, policy, key }: StoredPolicy,
+    { user, stamp, untilMs, signedWith }: VerifiedClaim,
+  ): Permissions {
     const found = byName.get(user)
     if (found === undefined) throw unauthenticated(`the cluster has no user ${user}; see \`holdfast user put\``)
     if (found.user.stamp !== stamp) throw unauthenticated(`the password of ${user} has changed`)
+    if (signedWith !== undefined && signedWith !== key) throw unauthenticated(`the token of ${user} has been revoked`)
     if (untilMs !== undefined && this.#clock.wallMs() >= untilMs)
       throw unauthenticated(`the token of ${user} has expired`)
     found.permissions ??= permissionsOf(policy, found.user)

@@ -74,7 +74,11 @@ export function createAuthHandler(users: UserStore): AuthHandler {
     },
     deleteRole: ({ name }, call) => change(call, 'role delete', { name }, (policy) => withoutRole(policy, name)),
     dump: async (_, call) => ({ json: JSON.stringify(await users.policy(call)) }),
-    load: ({ json }, call) => change(call, 'auth import', {}, () => parseDump(json)),
+    // An old export has old stamps, which would make revoked tokens valid again (decision 0253).
+    async load({ json }, call) {
+      const loaded = users.change(() => parseDump(json), call, { revokesTokens: true })
+      return { changed: await audited(loaded, (outcome) => call.principal.logChange('auth import', outcome, {})) }
+    },
   }
 }
 
@@ -84,7 +88,9 @@ function userOrNew({ users }: Policy, name: string): User {
 
 /** The audit log must not contain user keys, so `read:cart/*` is logged as `read`. App permissions stay whole. */
 function withoutKeys(permissions: readonly string[]): string[] {
-  return permissions.map((permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0])
+  return permissions.map(
+    (permission) => /^(?:(?:call|view|inspect|repair|host|deploy|runner):.*|\w*)/.exec(permission)![0],
+  )
 }
 
 function parseDump(json: string): Policy {

@@ -8,9 +8,10 @@ import type { Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { signToken } from '../../../src/common/security/tokens.js'
 import { startConsole } from '../../../src/platform/console/console.js'
+import { guide } from '../../deploy/lifecycle/guides.js'
 import { ProductionFixture } from '../../deploy/production.js'
 import { WAIT } from '../../support/wait.js'
-import { Box } from './fixture.js'
+import { Box, PASSWORD } from './fixture.js'
 
 const SECRET = 'the key of the payment provider'
 const CUSTOMER = 'zenobia@example.com'
@@ -35,6 +36,10 @@ const boxOf = async (db: Holdfast) => (await fixture.open(db, { name: 'shop' }))
 const shardOf = (app: string) => keys.shardRecord({ app, type: 'box', number: 0 })
 /** Needs the permission to write, but changes nothing. */
 const write = (db: Holdfast, key: Parameters<Holdfast['delete']>[0]) => db.delete(key, { ifVersion: 1 })
+
+async function firstOf(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items) return
+}
 
 /** The runner runs `shop`. The other app, `app`, has its own host. */
 const ATTACKS: Record<string, (db: Holdfast) => Promise<unknown>> = {
@@ -64,6 +69,15 @@ const ATTACKS: Record<string, (db: Holdfast) => Promise<unknown>> = {
         db.delete(key),
       ),
     ),
+  watchOtherApp: (db) => firstOf(db.watch({ prefix: shardOf('app') })),
+  countOtherApp: (db) => db.count({ prefix: shardOf('app') }),
+  snapshotOtherApp: (db) => db.snapshot({ prefix: shardOf('app') }, (view) => view.get(shardOf('app'))),
+  // Every permission on the shop may write its wake key.
+  testOtherApp: (db) => db.batch([{ check: shardOf('app'), ifVersion: 1 }, { delete: deployKeys.wake('shop') }]),
+  expireSpec: (db) => db.expire(deployKeys.spec('shop'), '1s', { ifVersion: 1 }),
+  replaceCode: (db) => write(db, deployKeys.chunk('shop', 1, 'hash')),
+  pause: (db) => write(db, deployKeys.home('shop')),
+  eraseLogs: (db) => db.deleteRange({ prefix: [...deployKeys.logs('shop'), 'batches', 0] }),
   status: (db) => db.cluster.status(),
   split: (db) => db.cluster.split(`m${splits++}`),
   readHashes: (db) => db.auth.dump(),
@@ -77,10 +91,10 @@ const ROLES = [
   ['call:shop/box', 'call'],
   ['inspect:shop/box', 'inspect'],
   ['repair:shop/box', 'inspect repair'],
-  ['deploy:shop', 'inspect readCode deploy'],
+  ['deploy:shop', 'inspect readCode deploy expireSpec replaceCode pause'],
   ['monitor', 'status'],
   ['operate', 'status split'],
-  ['backup', 'readKeys inspect readCode readOtherApp status readHashes'],
+  ['backup', 'readKeys inspect readCode readOtherApp watchOtherApp countOtherApp snapshotOtherApp status readHashes'],
   ['admin', Object.keys(ATTACKS).join(' ')],
 ] as const
 const userWith = (permission: string) => permission.split(':')[0]!
@@ -123,8 +137,8 @@ it.each(ROLES)('a user with %s can: %s', async (permission, expected) => {
 })
 
 it.each([
-  ['shop', 'view call inspect repair forge'],
-  ['runner', 'inspect readCode run'],
+  ['shop', 'view call inspect repair forge pause'],
+  ['runner', 'inspect readCode run eraseLogs'],
 ])('the certificate of the %s can: %s', async (name, expected) => {
   expect(await successfulAttacks(`host-${name}`)).toBe(expected)
 })
@@ -144,21 +158,65 @@ it.each([
   expect(status).toBeOneOf(isAllowed ? [200, 204] : [403])
 })
 
+it.each([
+  'ann%2F..%2Fbob/add',
+  'ann%00bob/add',
+  'bob/add?id=ann&caller=bob',
+  'ann/:delete',
+  'ann/constructor',
+  'ann/n',
+])("Ann's cookie does not open /box/%s", async (path) => {
+  const { status } = await fixture.https('client', `${url}/box/${path}`, { method: 'POST', headers: { cookie: 'ann' } })
+  expect(status).toBeOneOf([400, 403, 404])
+})
+
 async function readDisk(): Promise<Buffer> {
   const entries = await readdir(fixture.nodes[0]!.directory, { recursive: true, withFileTypes: true })
   const files = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
   return Buffer.concat(await Promise.all(files.map((file) => readFile(file))))
 }
 
-it("a node's disk is enough to forge a user's token, until the password is changed", async () => {
+it("a node's disk is enough to forge a user's token, until the guide's steps revoke it", async () => {
   const disk = (await readDisk()).toString('latin1')
   const key = /\],"key":"([^"]+)"/.exec(disk)![1]!
   const stamp = /"name":"prometheus","roles"[^}]*"stamp":"([^"]+)"/.exec(disk)![1]!
   const token = signToken({ user: 'prometheus', stamp, untilMs: Date.now() + 600_000, app: null }, key)
   const { auth } = await fixture.as('client', { token })
   expect(await auth.whoAmI()).toMatchObject({ user: 'prometheus' })
-  await fixture.cli('user-root', 'user put prometheus --password generate')
+  await fixture.shell(`cd ${await fixture.folder()}\n${guide('security', 'After a theft').block('auth import')}`)
   await expect(auth.whoAmI()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  await expect(fixture.as('client', { token })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+it('an import of older users does not revive a revoked token', async () => {
+  const older = await fixture.root.auth.dump()
+  const { token } = await (await fixture.as('user-monitor')).auth.login()
+  await fixture.root.auth.deleteUser('monitor')
+  await fixture.root.auth.load(older)
+  await expect(fixture.as('client', { token })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+it('a caller with a password goes on after all tokens were revoked', async () => {
+  await fixture.root.auth.putUser('call', { password: PASSWORD })
+  const box = await boxOf(await fixture.as('client', { user: 'call', password: PASSWORD }))
+  await box.add()
+  await fixture.root.auth.load(await fixture.root.auth.dump())
+  await expect(box.add()).resolves.toBeUndefined()
+})
+
+it('what `backup` reads does not have the key that signs tokens', async () => {
+  const dump = await (await fixture.as('user-backup')).auth.dump()
+  expect(Object.keys(JSON.parse(Buffer.from(dump).toString()))).toEqual(['users', 'roles'])
+})
+
+it("an app cannot use an admin's token, which it sees in a call, at a node", async () => {
+  const { token } = await (await fixture.as('user-admin')).auth.login({ app: 'shop' })
+  await expect(fixture.as('client', { token })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+it('the audit log says for which app a user may deploy or run', () => {
+  const granted = fixture.logged('audit').flatMap(({ permissions }) => permissions ?? [])
+  expect(granted).toEqual(expect.arrayContaining(['deploy:shop', 'runner:shop']))
 })
 
 it("a node's disk has the data in plain text, but no secret", async () => {
