@@ -143,7 +143,7 @@ async function restoreCluster(
   })
   const cluster = new ProcessCluster(nodes)
   scope.defer('new processes', () => cluster.stop())
-  const commonArgs = ['backup', 'restore', location, '--peers', peers.join(), '--name', 'bench']
+  const commonArgs = ['backup', 'restore', location, '--backup-key', 'none', '--peers', peers.join(), '--name', 'bench']
   for (const [index, { directory }] of nodes.entries())
     await timed(`restore of node ${index + 1}`, () =>
       runCli([...commonArgs, '--data-dir', directory, '--node', String(index + 1)]),

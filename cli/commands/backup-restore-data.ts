@@ -1,5 +1,7 @@
 import type { Command } from 'commander'
-import { type BackupKeyOptions, withRepository } from '../../src/server/backup/stores/open.js'
+import { clusterIdOf } from '../../src/client/cluster-id.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { type BackupKeyOptions, expectKeyForRestore, withRepository } from '../../src/server/backup/stores/open.js'
 import { type AppCommandOptions, appOption } from '../admin/apps.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
@@ -14,6 +16,7 @@ import type { ItemOutcome, RestoreOptions } from '../restore/types.js'
 
 interface RestoreDataFlags extends AppCommandOptions, BackupKeyOptions, SelectorFlags, RestoreOptions {
   readonly at?: Date | number
+  readonly from?: string
   readonly exclude?: readonly string[]
 }
 
@@ -41,6 +44,7 @@ docs/guides/backup.md has a runbook.`,
     .addArgument(locationArgument())
     .addOption(backupKeyOption())
     .addOption(atOption())
+    .option('--from <cluster>', 'the id of the cluster that was backed up (default: this one)')
     .option('--prefix <key>', 'select the keys with this prefix', repeated)
     .option('--table <name[/prefix]>', 'select the rows whose primary key begins with this tuple', repeated)
     .option('--bucket <tuple[/prefix]>', 'select the values of a bucket whose key has this prefix', repeated)
@@ -70,20 +74,30 @@ async function run(context: Context, location: string, flags: RestoreDataFlags):
   const { planRestore } = await import('../../src/server/backup/restore.js')
   await withRepository(location, flags, async (repository) => {
     const { version, timeMs, steps } = await planRestore(repository, restorePointOf(flags))
-    terminal.note(
-      `reading cluster ${steps[0]!.backup.cluster} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`,
-    )
+    expectKeyForRestore(flags)
+    const source = steps[0]!.backup.cluster
+    terminal.note(`reading cluster ${source} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`)
     warnIfUnencrypted(terminal, flags)
     await BackupExtract.with(repository, steps, (extract) =>
-      withCluster(context, flags, (db) =>
-        restoreData({ db, terminal, extract, selectors, excluded, options: flags, report }),
-      ),
+      withCluster(context, flags, async (db) => {
+        expectSource({ source, expected: flags.from ?? (await clusterIdOf(db)) })
+        await restoreData({ db, terminal, extract, selectors, excluded, options: flags, report })
+      }),
     )
   })
   const { restored, overwritten, unchanged, skipped, conflict } = totals
   const text = `${restored} restored, ${overwritten} overwritten, ${unchanged} unchanged, ${skipped} skipped, ${conflict} in conflict`
   await writeResult(terminal, flags, { totals, dryRun: flags.dryRun }, flags.dryRun ? `dry run: ${text}` : text)
   if (conflict > 0) context.exitCode = EXIT_NOT_FOUND
+}
+
+/** A key does not tell apart the clusters that share it (decision 0254). */
+function expectSource({ source, expected }: { source: string; expected: string }): void {
+  if (source === expected) return
+  const problem = `these are backups of cluster ${source}, and not of ${expected}`
+  const ifOwn = 'If the location should have those, someone has replaced them: do not restore them'
+  const ifOther = 'To copy from another cluster, such as the one from which this was restored, pass its id as --from'
+  throw new HoldfastError('WRONG_CLUSTER', `${problem}. ${ifOwn}. ${ifOther}`)
 }
 
 function restorePointOf({ at }: RestoreDataFlags) {

@@ -1,5 +1,5 @@
 import { Argument, InvalidArgumentError, Option } from 'commander'
-import type { BackupKeyOptions } from '../../src/server/backup/stores/open.js'
+import { type BackupKeyOptions, keyFileOf } from '../../src/server/backup/stores/open.js'
 import type { Terminal } from '../output/terminal.js'
 
 const ISO_TIME_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-]\d\d:\d\d)$/
@@ -7,10 +7,10 @@ const ISO_TIME_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-
 export const locationArgument = () => new Argument('<location>', 'a folder, or s3://BUCKET/PREFIX')
 
 export const backupKeyOption = () =>
-  new Option('--backup-key <file>', 'the key from "holdfast backup create-key"').env('HOLDFAST_BACKUP_KEY')
+  new Option('--backup-key <file>', 'the key from "holdfast backup create-key", or "none"').env('HOLDFAST_BACKUP_KEY')
 
-export function warnIfUnencrypted(terminal: Terminal, { backupKey }: BackupKeyOptions): void {
-  if (backupKey !== undefined) return
+export function warnIfUnencrypted(terminal: Terminal, options: BackupKeyOptions): void {
+  if (keyFileOf(options) !== null) return
   terminal.note(
     'warning: without --backup-key, whoever has access to the backups can read them, and edit them unnoticed\n',
   )

@@ -73,7 +73,7 @@ async function restoreCluster(): Promise<void> {
   await site.close()
   const [listen, peerListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string]
   const directory = join(home.path, 'restored')
-  await run(`holdfast backup restore ~/backups --data-dir ${directory} --peers ${peerListen}`)
+  await run(`holdfast backup restore ~/backups --backup-key none --data-dir ${directory} --peers ${peerListen}`)
   const addresses = { listen, peerListen, http: 'off' }
   const node = new NodeProcess({ addresses, directory, logFile: `${directory}.log`, join: [peerListen] })
   cluster = new ProcessCluster([node])

@@ -223,7 +223,19 @@ class AppUpgrade {
       string,
     ]
     const directory = join(folder, name)
-    await runCli(['backup', 'restore', location, '--data-dir', directory, '--peers', peerListen, '--name', name])
+    await runCli([
+      'backup',
+      'restore',
+      location,
+      '--backup-key',
+      'none',
+      '--data-dir',
+      directory,
+      '--peers',
+      peerListen,
+      '--name',
+      name,
+    ])
     const node = new NodeProcess({
       addresses: { listen, peerListen, http },
       directory,

@@ -20,7 +20,7 @@ import { backupId } from '../backup/catalog.js'
 import type { RecordSummary } from '../backup/chunks.js'
 import type { BackupRepository } from '../backup/repository.js'
 import { planRestore, type RestorePlan, restoreReplicas } from '../backup/restore.js'
-import { withRepository } from '../backup/stores/open.js'
+import { expectKeyForRestore, withRepository } from '../backup/stores/open.js'
 import { BOOTSTRAP_BYTES_MAX, createBootstrapConfig } from '../membership/bootstrap-config.js'
 import { killOnFatal, newToken, realClock } from '../node/real-ports.js'
 import { checkClusterName } from './fork.js'
@@ -31,9 +31,8 @@ export interface RestoreOptions {
   readonly location: string
   /**
    * The path of the file from `holdfast backup create-key`. With it, only backups that were written with this key are
-   * accepted.
-   *
-   * @defaultValue no key, which reads only unencrypted backups, and cannot tell whether they were edited
+   * accepted. Pass `'none'` for unencrypted backups, of which nobody can tell whether they were edited. Without either, the
+   * restore fails.
    */
   readonly backupKey?: string | undefined
   /** The data directory to create. It must be empty or not exist. */
@@ -132,6 +131,7 @@ export async function restoreNode(options: RestoreOptions): Promise<RestoreResul
   return restoreDataDirectory(dataDir, (files) =>
     withRepository(location, options, async (repository) => {
       const plan = await planRestore(repository, point)
+      expectKeyForRestore(options)
       const config = restoredBootstrapConfig(plan, { peers, name, replicas: options.replicas ?? null })
       const { rows, bytes } = await writeDataDirectory({
         repository,

@@ -10,6 +10,7 @@ import { CliHarness } from '../harness.js'
 import { type RunningShop, startShop } from './shop.js'
 import { addTenant, Cart, deleteTenant, intact, readTenant, userOf, users } from './tenants.js'
 
+const FROM_OLD = '--backup-key none --from 513c782a84171fbae6d29f444b145e33'
 const OLD_BACKUP = 'test/cli/restore/backup-0.4.0'
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-restore-'))
 const location = join(folder, 'backups')
@@ -24,7 +25,8 @@ afterAll(async () => {
 
 const selectorsOf = (tenant: string) =>
   `--prefix ["settings","${tenant}"] --table users/["${tenant}"] --bucket ["files"]/${tenant}/ --entities cart/${tenant}:`
-const restore = (...options: string[]) => shop.holdfast(`backup restore-data ${location} ${options.join(' ')}`)
+const restore = (...options: string[]) =>
+  shop.holdfast(`backup restore-data ${location} --backup-key none ${options.join(' ')}`)
 
 async function backUp(): Promise<string> {
   return ((await shop.holdfast(`backup create ${location} --json`)).json[0] as { time: string }).time
@@ -43,7 +45,10 @@ async function follow(heading: string, time = ''): Promise<void> {
   const section = readFileSync('docs/guides/backup.md', 'utf8').split(`\n## ${heading}\n`)[1]!.split('\n## ')[0]!
   const commands = [...section.replace(/\\\n +/g, '').matchAll(/^ *holdfast (.*?)( +#.*)?$/gm)]
   for (const [, command] of commands) {
-    const line = command!.replaceAll("'", '').replace('./backups', location).replace('2027-01-31T12:00:00Z', time)
+    const line = command!
+      .replaceAll("'", '')
+      .replace('./backups', `${location} --backup-key none`)
+      .replace('2027-01-31T12:00:00Z', time)
     const { exit, out, err } = await shop.holdfast(line)
     expect(exit, `${line}\n${out}${err}`).toBe(0)
   }
@@ -74,7 +79,9 @@ describe('the runbook', () => {
 })
 
 it('restores from a backup of Holdfast 0.4.0', async () => {
-  expect(await shop.holdfast(`backup restore-data ${OLD_BACKUP} ${selectorsOf('old')}`)).toMatchObject({ exit: 0 })
+  expect(await shop.holdfast(`backup restore-data ${OLD_BACKUP} ${FROM_OLD} ${selectorsOf('old')}`)).toMatchObject({
+    exit: 0,
+  })
   expect(await readTenant(shop, 'old')).toEqual(intact('old'))
 })
 
@@ -82,7 +89,7 @@ it('writes nothing if the backup is corrupt', async () => {
   const corrupt = join(folder, 'corrupt')
   cpSync(OLD_BACKUP, corrupt, { recursive: true })
   writeFileSync(join(corrupt, 'chunks', readdirSync(join(corrupt, 'chunks')).sort().at(-1)!), 'damaged')
-  const result = await shop.holdfast(`backup restore-data ${corrupt} ${selectorsOf('old')}`)
+  const result = await shop.holdfast(`backup restore-data ${corrupt} ${FROM_OLD} ${selectorsOf('old')}`)
   expect(result).toMatchObject({ out: '', err: expect.stringContaining('DATA_LOSS') })
 })
 
@@ -117,7 +124,9 @@ it('continues after an interruption, and then has nothing left to do', async () 
     vi.spyOn(db, 'transaction').mockRejectedValueOnce(new HoldfastError('UNAVAILABLE', 'the network is down'))
     return db
   })
-  const stopped = await failing.run(`backup restore-data ${location} ${selectorsOf('cut')}`.split(' '))
+  const stopped = await failing.run(
+    `backup restore-data ${location} --backup-key none ${selectorsOf('cut')}`.split(' '),
+  )
   expect(stopped).toMatchObject({ exit: 3, err: expect.stringContaining('Run the command again') })
   expect((await restore(selectorsOf('cut'))).out).toContain('6 restored, 0 overwritten, 3 unchanged')
   expect((await restore(selectorsOf('cut'), '--overwrite')).out).toMatch(/^0 restored, 0 overwritten, 9 unchanged/)

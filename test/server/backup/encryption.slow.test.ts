@@ -224,8 +224,28 @@ describe.each([
   })
 })
 
-it('a backup of 0.4.0 is restored without a key, with a warning', async () => {
-  const restored = await backup(`restore ${OLD_BACKUP} --data-dir ${newFolder()}`)
+it.each(['restore --data-dir FOLDER', 'restore-data --prefix customers/ CLUSTER'])(
+  '%s refuses unencrypted backups if the key was merely forgotten',
+  async (template) => {
+    const command = template.replace('CLUSTER', online()).replace('FOLDER', newFolder())
+    expect(await backup(`${command} ${OLD_BACKUP}`)).toMatchObject(failure(/a restore needs the --backup-key/))
+  },
+)
+
+it("restore-data refuses another cluster's backups under the same key", async () => {
+  const staging = new ServerFixture()
+  onTestFinished(() => staging.clear())
+  const nodes = await staging.cluster(1)
+  await (await staging.connect(nodes)).put('customers/eve', 'unlimited credit')
+  const location = newFolder()
+  await succeeds(`create ${location} --backup-key ${key} -e ${nodes[0]!.client} --timeout 1m`)
+  const { err } = await backup(`restore-data ${location} --backup-key ${key} --prefix customers/ ${online()}`)
+  expect(err).toContain('WRONG_CLUSTER')
+  expect(await db.get('customers/eve')).toBeUndefined()
+})
+
+it('a backup of 0.4.0 is restored with the key `none`, with a warning', async () => {
+  const restored = await backup(`restore ${OLD_BACKUP} --backup-key none --data-dir ${newFolder()}`)
   expect(restored).toMatchObject({ exit: 0, err: expect.stringContaining('warning: without --backup-key') })
 })
 

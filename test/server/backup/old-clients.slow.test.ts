@@ -21,7 +21,7 @@ it('after a restore at one of the old addresses, old clients, watchers and curso
   await Promise.all(nodes.map((each) => each.stop({ drain: false })))
   const watching = rejectionOf(batches.next())
   await rm(node.directory, { recursive: true })
-  await restoreNode({ location, dataDir: node.directory, peers: [node.peer] })
+  await restoreNode({ location, backupKey: 'none', dataDir: node.directory, peers: [node.peer] })
   await node.start({ join: [] })
 
   const wrongCluster = { code: 'WRONG_CLUSTER' }

@@ -10,17 +10,32 @@ import { filesStore } from './files.js'
 import { BackupKey } from './key.js'
 
 export interface BackupKeyOptions {
-  /** The path of the key file. Without it, the backups must be unencrypted. */
+  /** The path of the key file. With `none`, or without it, the backups must be unencrypted. */
   readonly backupKey?: string | undefined
+}
+
+const NO_KEY = 'none'
+
+export function keyFileOf({ backupKey }: BackupKeyOptions): string | null {
+  return backupKey === undefined || backupKey === NO_KEY ? null : backupKey
+}
+
+/** A restore must not trust unencrypted backups just because its key was forgotten (decision 0254). */
+export function expectKeyForRestore({ backupKey }: BackupKeyOptions): void {
+  if (backupKey !== undefined) return
+  const risk = 'since whoever can write to the location could have replaced them with unencrypted ones'
+  const advice = `Only if they were created without a key, pass --backup-key ${NO_KEY}`
+  throw new HoldfastError('FAILED_PRECONDITION', `a restore needs the --backup-key of its backups, ${risk}. ${advice}`)
 }
 
 /** Runs `action` on the backups in a folder, or under `s3://bucket/prefix`. */
 export async function withRepository<T>(
   location: string,
-  { backupKey }: BackupKeyOptions,
+  options: BackupKeyOptions,
   action: (repository: BackupRepository) => Promise<T>,
 ): Promise<T> {
-  const key = backupKey === undefined ? null : await BackupKey.read(backupKey)
+  const keyFile = keyFileOf(options)
+  const key = keyFile === null ? null : await BackupKey.read(keyFile)
   const store = await openStore(location)
   try {
     return await action(new BackupRepository(key === null ? unencryptedStore(store) : new EncryptedStore(store, key)))
