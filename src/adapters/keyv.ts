@@ -146,8 +146,20 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
     await mapInGroups(rows, (row) => this.#bucket.delete(row))
   }
 
-  /** Iterates over the keys and serialized values of the namespace that have not expired. */
-  async *iterator<Value>(): AsyncGenerator<[key: string, value: Value], void> {
+  /**
+   * Iterates over the keys and serialized values of the namespace that have not expired.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` if a later Keyv instance has given this store another namespace.
+   */
+  get iterator(): <Value>() => AsyncGenerator<[key: string, value: Value], void> {
+    // Each Keyv instance takes this function once, right after setting its namespace. Nothing else identifies the caller.
+    const namespace = this.#namespace
+    return () => this.#entries(namespace)
+  }
+
+  async *#entries<Value>(callerNamespace: string | undefined): AsyncGenerator<[key: string, value: Value], void> {
+    // Keyv would drop the caller's own entries, because it filters them by the store's current namespace.
+    if (this.#namespaces.size > 1 && callerNamespace !== this.#namespace) throw unknownNamespace()
     for await (const { value: item } of this.#bucket.scan<Item>({ prefix: this.#namespacePrefix() })) {
       yield [JSON.parse(item.key), item.value as Value]
     }

@@ -1,4 +1,5 @@
 import { expectArgument, expectNoExtraArguments, expectOptions } from '../common/base/arguments.js'
+import { BoundedSet } from '../common/base/bounded.js'
 import { brandInternalClass } from '../common/base/brand.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -14,6 +15,7 @@ import { type AuthApi, AuthClient } from './auth.js'
 import { BucketClient } from './buckets/bucket.js'
 import { BUCKET_SETTINGS } from './buckets/context.js'
 import { BucketLayout } from './buckets/layout.js'
+import { expectNoBucketValues } from './buckets/misplaced-prefix.js'
 import type { Bucket } from './buckets/types.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
@@ -62,6 +64,7 @@ import type {
   WatchOptions,
 } from './types.js'
 
+const OPENED_BUCKETS_MAX = 1_000
 /** Implements `db.cluster`. Its methods are documented at `ClusterApi`. */
 class ClusterClient implements ClusterApi {
   readonly #core: ClientCore
@@ -192,6 +195,7 @@ export class HoldfastClient implements Holdfast {
   readonly #authPort: AuthPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
+  readonly #openedBuckets = new BoundedSet<string>(OPENED_BUCKETS_MAX)
 
   /** `codec`: the default for calls without one. */
   constructor(core: ClientCore, codec: Codec, authPort: AuthPort | null = null) {
@@ -289,7 +293,12 @@ export class HoldfastClient implements Holdfast {
     expectOutsideTransaction('db.deleteRange')
     checkOptions('deleteRange', options)
     const { timeout, signal, ...span } = options
-    return { deleted: await deleteRange(this.#core, span, { timeout, signal }) }
+    const deleted = await deleteRange(this.#core, span, { timeout, signal })
+    if (deleted === 0 && Array.isArray(span.prefix)) {
+      const call = { ...(timeout !== undefined && { timeout }), ...(signal && { signal }) }
+      await expectNoBucketValues(this, this.#openedBuckets, span.prefix, call)
+    }
+    return { deleted }
   }
 
   async snapshot<T>(
@@ -318,6 +327,7 @@ export class HoldfastClient implements Holdfast {
   bucket(prefix: readonly TupleElement[], ...extra: unknown[]): Bucket {
     expectNoExtraArguments('db.bucket', extra, 'it takes one prefix, and its methods take the options')
     const layout = new BucketLayout(prefix)
+    this.#openedBuckets.add(layout.name)
     return new BucketClient({ db: this, core: this.#core, layout, settings: BUCKET_SETTINGS }, this.#codec)
   }
 

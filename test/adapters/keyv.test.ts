@@ -107,6 +107,7 @@ describe('KeyvHoldfast', () => {
 
   it.each<[string, boolean, (keyv: Keyv) => Promise<unknown>]>([
     ['clear', true, (keyv) => keyv.clear()],
+    ['list', true, entriesOf],
     ['set a key without a prefix in', false, (keyv) => keyv.set('key', 2)],
   ])(
     'refuses to %s a store that two namespaces share',

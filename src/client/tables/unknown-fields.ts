@@ -1,4 +1,5 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
+import { HoldfastError } from '../../common/base/errors.js'
 import { isPlain } from '../data/encodable.js'
 
 /** One value at the three stages of an update: in the table, after the callback, and after the schema. */
@@ -6,6 +7,12 @@ interface Stages<T> {
   readonly stored: T
   readonly changed: T
   readonly parsed: T
+}
+
+/** A field of an array's item. Its path, such as `box.grams`, has no positions. */
+interface Field {
+  readonly path: string
+  readonly value: unknown
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -33,17 +40,60 @@ function mergeFields({ stored, changed, parsed }: Stages<Fields>): Fields {
   return Object.fromEntries([...known, ...unknown])
 }
 
-/** An item is matched with the stored one at its position, or else with an equal one. */
-function mergeItems({ stored, changed, parsed }: Stages<readonly unknown[]>): unknown[] {
-  let storedByText: Map<string, unknown> | undefined
+/**
+ * Items have no identity, and may have moved. So a stripped field counts as left alone if any stored item has its value.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if such a field cannot be put back.
+ */
+function mergeItems({ stored, changed, parsed }: Stages<readonly unknown[]>): readonly unknown[] {
+  if (isDeepStrictEqual(changed, parsed)) return parsed
+  const storedFields = new Set([...fieldsIn(stored)].map(textOf))
+  const knownPaths = new Set([...fieldsIn(parsed)].map(({ path }) => path))
+  const isStored = (field: Field) => storedFields.has(textOf(field))
   return parsed.map((item, at) => {
     // Nothing less than the whole item will do, because the schema may have reordered the array.
-    const isRestoredBy = (origin: unknown) =>
-      isDeepStrictEqual(withUnknownFields({ stored: origin, changed: changed[at], parsed: item }), changed[at])
-    if (isRestoredBy(stored[at])) return changed[at]
-    storedByText ??= new Map(stored.map((each) => [inspect(each, { depth: null }), each]))
-    return isRestoredBy(storedByText.get(inspect(changed[at], { depth: null }))) ? changed[at] : item
+    if (strippedFields(changed[at], item)?.every(isStored)) return changed[at]
+    const lost = [...fieldsIn(changed[at])].find((field) => !knownPaths.has(field.path) && isStored(field))
+    if (lost === undefined) return item
+    const problem = `the update would lose the stored field ${lost.path} of an item, because the schema does not know that field, and also changes the item`
+    const advice = 'add the field to the schema, or leave it out of the item to delete it'
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   })
+}
+
+/** Returns the fields that `part` lacks, or null if it differs from `whole` in any other way. */
+function strippedFields(whole: unknown, part: unknown, path = ''): Field[] | null {
+  let lists: (Field[] | null)[]
+  if (Array.isArray(whole) && Array.isArray(part) && whole.length === part.length) {
+    lists = whole.map((item, at) => strippedFields(item, part[at], path))
+  } else if (isFields(whole) && isFields(part) && Object.keys(part).every((name) => Object.hasOwn(whole, name))) {
+    lists = Object.entries(whole).map(([name, value]) =>
+      Object.hasOwn(part, name)
+        ? strippedFields(value, part[name], pathTo(path, name))
+        : [{ path: pathTo(path, name), value }],
+    )
+  } else {
+    return isDeepStrictEqual(whole, part) ? [] : null
+  }
+  return lists.every((list) => list !== null) ? lists.flat() : null
+}
+
+function* fieldsIn(container: unknown, parent = ''): Generator<Field> {
+  if (Array.isArray(container)) for (const item of container) yield* fieldsIn(item, parent)
+  if (!isFields(container)) return
+  for (const [name, value] of Object.entries(container)) {
+    const path = pathTo(parent, name)
+    yield { path, value }
+    yield* fieldsIn(value, path)
+  }
+}
+
+function pathTo(parent: string, name: string): string {
+  return parent === '' ? name : `${parent}.${name}`
+}
+
+function textOf(field: Field): string {
+  return inspect(field, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true })
 }
 
 function isFields(value: unknown): value is Fields {

@@ -1,6 +1,8 @@
 /** Mistakes of somebody who has not read the reference. Each must give the right result, or an error. */
-import { expect, it } from 'vitest'
+
+import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import type { Holdfast } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { simulated } from '../../adapters/fixtures.js'
 
@@ -57,3 +59,37 @@ it.each<[string, object, string]>([
     expect(await migration.then(() => 'migrated', String)).toContain(outcome)
   }),
 )
+
+describe('an update that moves and changes an item with fields of a newer release', () => {
+  const Line = z.object({ sku: z.string().trim(), box: z.object({}) })
+  const older = table('carts', { key: ['id'], schema: z.object({ id: z.int(), lines: z.array(Line) }) })
+  const lines = [
+    { sku: 'tea', tax: 7, box: { grams: 100 } },
+    { sku: 'pot', tax: 19, box: { grams: 900 } },
+  ]
+
+  async function keepLastLine(db: Holdfast, change: object) {
+    const newer = table<{ id: number; lines: object[] }>()('carts', { key: ['id'] })
+    await newer.migrate(db)
+    await newer.in(db).insert({ id: 1, lines })
+    await older.in(db).update([1], (row) => ({ ...row, lines: [{ ...row.lines[1]!, ...change }] }))
+    return (await newer.in(db).get([1]))!.lines
+  }
+
+  it(
+    'keeps them',
+    simulated(async ({ db }) => {
+      expect(await keepLastLine(db, { sku: 'jug' })).toEqual([{ ...lines[1], sku: 'jug' }])
+    }),
+  )
+
+  it.each<[string, object]>([
+    ['the schema transforms the item', { sku: ' jug ' }],
+    ['the item gains a field that nothing has validated', { isFree: true }],
+  ])(
+    'fails instead of losing them if %s',
+    simulated(async ({ db }, _: string, change: object) => {
+      await expect(keepLastLine(db, change)).rejects.toThrow('would lose the stored field tax')
+    }),
+  )
+})
