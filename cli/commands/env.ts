@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { writeFile } from 'node:fs/promises'
 import type { Command } from 'commander'
+import { MASKED_LENGTH_MIN } from '../../src/app/model/entity/masking.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
@@ -133,6 +134,10 @@ async function setSecret(
   }
   const publicKey = await publicKeyOf(deployment)
   const value = await readSecret(terminal)
+  if (value.length < MASKED_LENGTH_MIN) {
+    const problem = `the secret ${name} is too short to be masked in logs`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; expected at least ${MASKED_LENGTH_MIN} characters`)
+  }
   const secret = await encryptSecret(publicKey, { app: deployment.app, name }, value)
   const check = new NewSecretCheck(deployment, { name, value })
   const warnings = await updateEnv(deployment, { [name]: { secret } }, (spec) => check.run(spec))

@@ -52,6 +52,10 @@ beforeAll(async () => {
 })
 afterAll(() => fixture.clear())
 
+it('a secret that is too short to be masked is refused', async () => {
+  expect(await setSecret('123')).toMatchObject({ exit: 2, err: expect.stringContaining('at least 4 characters') })
+})
+
 // Each test continues where the one before it ended.
 describe('a deploy', () => {
   it('leaves out the key.txt of the guide, and names what it adds', async () => {

@@ -2,10 +2,12 @@
  * Turns errors into HTTP responses, and hides the messages that could reveal private data. A `RejectedError` is a
  * refusal by the app's own code, and a `HoldfastError` is any other failure.
  */
+
 import { valueToJson } from '../../client/data/value-json.js'
 import { isKeyDenial } from '../../common/access/grants.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
+import { maskDetails, maskSecrets } from '../model/entity/masking.js'
 import { messageOf, RejectedError } from '../model/entity/outcome.js'
 import { ThrottledError } from '../model/entity/visitor.js'
 
@@ -66,9 +68,9 @@ export function toKnownError(error: unknown, logError: (error: unknown) => void)
 /** Maps an error to its HTTP status and JSON body. */
 export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResponse {
   const { code } = error
-  const message = hasPrivateMessage(error) ? "see the server's log" : error.message
+  const message = hasPrivateMessage(error) ? "see the server's log" : maskSecrets(error.message)
   if (error instanceof RejectedError) {
-    const details = error.details === undefined ? undefined : valueToJson(error.details)
+    const details = error.details === undefined ? undefined : valueToJson(maskDetails(error.details))
     const mayHaveBeenApplied = 'mayHaveBeenApplied' in error && error.mayHaveBeenApplied === true
     const body = { code, message, mayHaveBeenApplied, details }
     // A route that does not exist has the status 404 too, so the body tells a missing entity or run from that.

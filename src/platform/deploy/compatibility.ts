@@ -1,8 +1,7 @@
-import { diffFields, fieldName } from '../../app/model/entity/fields.js'
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
-import { adviceOnNewMembers, missingMigration, newMembers } from '../../app/runtime/host/register.js'
+import { adviceOnNewMembers, missingMigration, newMembers, removedFields } from '../../app/runtime/host/register.js'
 import { outdatedReleaseProblem } from './library-version.js'
 import type { Manifest, ManifestType } from './manifest.js'
 import type { AppSpec, RunnerRow } from './rows.js'
@@ -74,15 +73,9 @@ function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null
   return `${next.type} is stored in ${stored.shards} ${option}, not ${next.shards}; set ${option}: ${stored.shards}`
 }
 
-/** Entities that the release creates would lack the field, and the earlier code would read them after a rollback. */
 function removalProblem(next: ManifestType, running: ManifestType | undefined, options: DeployOptions): string | null {
-  const { type, schemaVersion, fields } = next
-  if (options.adaptEntities !== undefined || running?.schemaVersion !== schemaVersion || fields === undefined)
-    return null
-  const removed = diffFields(running.fields ?? [], fields).removed.map(fieldName)
-  if (removed.length === 0) return null
-  const problem = `${type} has lost the field ${removed.join(', ')}, which earlier releases of version ${schemaVersion} expect`
-  return `${problem}; keep it in initialState, or set version: ${schemaVersion + 1}, which needs no migration`
+  if (options.adaptEntities !== undefined || running === undefined) return null
+  return removedFields(next.type, next, running)
 }
 
 function versionProblem(

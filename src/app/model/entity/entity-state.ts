@@ -77,8 +77,8 @@ export class EntityState {
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
-  change(execution: Execution, cost: ReducerCost, reducer: (state: object) => void): Uint8Array | null {
-    const delta = execution.reduce(this.value as object, cost, reducer)
+  change(execution: Execution, cost: ReducerCost, reducer: (state: object) => void, event: unknown): Uint8Array | null {
+    const delta = execution.reduce(this.value as object, cost, reducer, event)
     if (delta === null) return null
     this.#frozen?.onChanged(delta)
     this.#indexEntries?.onChanged(delta)

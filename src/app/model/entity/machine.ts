@@ -45,7 +45,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
-import { validateArguments } from './schema.js'
+import { expectNoSurplus, validateArguments } from './schema.js'
 import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './send-gate.js'
 import { deadLetterRow, decideSettlement } from './settlement.js'
 import type { ListingChange } from './shard-summary.js'
@@ -388,6 +388,9 @@ export class EntityMachine {
       expectEntity(this, name)
       if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
+      const argumentsMax = this.definition.argumentsMax.get(name)
+      if (argumentsMax !== undefined && this.definition.category === 'entity')
+        expectNoSurplus(name, values, argumentsMax)
       const run = (ctx: HandlerContext) => command(ctx, ...values)
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
       commit.outcome = reply === undefined ? {} : { reply }
@@ -523,14 +526,14 @@ export class EntityMachine {
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
-  changeState(reducer: (state: object) => void): Uint8Array | null {
-    return this.#state.change(executionOf(this.definition), this.#log.snapshots, reducer)
+  changeState(reducer: (state: object) => void, event: unknown): Uint8Array | null {
+    return this.#state.change(executionOf(this.definition), this.#log.snapshots, reducer, event)
   }
 
   /** Applies stored events to the state with this definition's reducers, without taking a step. */
   replayEvents(events: readonly StoredEvent[]): void {
     for (const event of events) {
-      this.changeState(reducerFor(this.definition, event))
+      this.changeState(reducerFor(this.definition, event), event[1])
       this.#state.keepChanges()
     }
   }

@@ -6,12 +6,12 @@
 import { brandClass } from '../../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from './error-tree.js'
-import { maskSecrets } from './masking.js'
+import { maskDetails, maskSecrets } from './masking.js'
 import { ThrottledError } from './visitor.js'
 
 /**
  * Thrown by a command or view to reject a call for a business reason. The entity is left unchanged, and the caller
- * receives a `RejectedError` with the same code and details.
+ * receives a `RejectedError` with the same code and details. A deployed app's secrets are masked in the details.
  *
  * @example
  * ```ts
@@ -68,7 +68,7 @@ export function unwrapOutcome(outcome: Outcome): unknown {
 export function rejectionOutcome(error: RejectedError): Outcome {
   const { code, details } = error
   if (error instanceof MissingEntityError) return { rejected: code, details, isMissing: true }
-  return details === undefined ? { rejected: code } : { rejected: code, details }
+  return details === undefined ? { rejected: code } : { rejected: code, details: maskDetails(details) }
 }
 
 /**

@@ -56,3 +56,20 @@ export function schemaMap(
   }
   return new Map(entries)
 }
+
+/** The start of a function whose parameters have no default and no `...`, which its `length` would leave out. */
+const PLAIN_PARAMETERS = /^[\w$\s]*(=>|\([\w$\s,:{}[\]]*\))/
+
+/** Returns how many arguments a command can see after its context, or Infinity if its source does not tell. */
+export function argumentsMaxOf(command: (...args: never[]) => unknown): number {
+  const source = String(command)
+  const isExact = PLAIN_PARAMETERS.test(source) && !/\barguments\b|\[native code\]/.test(source)
+  return isExact ? Math.max(0, command.length - 1) : Number.POSITIVE_INFINITY
+}
+
+/** Refuses what a command would ignore, such as an idempotency key that was passed as its last argument. */
+export function expectNoSurplus(name: string, args: readonly unknown[], argumentsMax: number): void {
+  if (args.findLastIndex((value) => value !== undefined) < argumentsMax) return
+  const message = `it has ${args.length} arguments; expected at most ${argumentsMax}. Pass the options of a call to withOptions`
+  throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
+}

@@ -38,7 +38,7 @@ import { ensureSalt, withSalt } from './salt.js'
  * the previous release of Holdfast has never hosted (decision 0212).
  */
 export async function registerEntityType(
-  ports: Pick<AppPorts, 'db' | 'logger' | 'random'> & MigrationCheckPorts,
+  ports: Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts,
   app: string,
   definition: EntityDefinition,
 ): Promise<EntityDefinition> {
@@ -81,6 +81,10 @@ export async function registerEntityType(
       throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
     ports.logger.log('warn', `${problem}; ${advice}`)
   }
+  // A deployed release has been checked by its deploy, which in development allows this.
+  const removal = ports.generation === undefined ? removedFields(type, current, stored) : null
+  if (removal !== null && (await hasEntities(ports, { app, type, shards })))
+    throw new HoldfastError('FAILED_PRECONDITION', removal)
   const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
   if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
@@ -96,7 +100,10 @@ export async function registerEntityType(
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
   const replacesRow =
-    stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
+    stored.schemaVersion < schemaVersion ||
+    hasNewField ||
+    removal !== null ||
+    stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
   let hosted = requireLiveMigrations(definition, liveMigrations)
   if (source) hosted = { ...hosted, ...source }
@@ -148,6 +155,19 @@ export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[]
     .filter((field) => field.oldKind !== 'null' && !converted.includes(fieldName(field)))
     .map((field) => `field ${fieldName(field)} (${field.kind} instead of ${field.oldKind})`)
   return [...members, ...nested, ...changed]
+}
+
+/**
+ * Describes the state fields that are gone under the same version, or returns null. New entities would lack them, and the
+ * earlier code would read those after a rollback.
+ */
+export function removedFields(type: string, next: EntityTypeRow, earlier: EntityTypeRow): string | null {
+  const { schemaVersion, fields } = next
+  if (earlier.schemaVersion !== schemaVersion || fields === undefined) return null
+  const removed = diffFields(earlier.fields ?? [], fields).removed.map(fieldName)
+  if (removed.length === 0) return null
+  const problem = `${type} has lost the field ${removed.join(', ')}, which earlier releases of version ${schemaVersion} expect`
+  return `${problem}; keep it in initialState, or set version: ${schemaVersion + 1}, which needs no migration`
 }
 
 /** Tells what to do about members that were added under the same version. */

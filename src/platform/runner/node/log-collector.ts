@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { maskSecrets } from '../../../app/model/entity/masking.js'
+import { MASKED_LENGTH_MIN, maskSecrets } from '../../../app/model/entity/masking.js'
 import { coalesced } from '../../../app/runtime/base/timing.js'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { TokenBucket } from '../../../common/base/token-bucket.js'
@@ -15,8 +15,6 @@ const STDERR_RESERVE_BYTES = 16 * 1024
 const PENDING_BYTES_MAX = 512 * 1024
 /** The rest of a longer line is discarded. This is enough for any record, even with every character escaped. */
 const RAW_LENGTH_MAX = 16 * TEXT_LENGTH_MAX
-/** Masking shorter strings would garble the log, and show by their context what they are. */
-const MASKED_LENGTH_MIN = 4
 /** Limits each field of a printed line, other than its text. */
 const FIELD_LENGTH_MAX = 1_024
 const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error'] satisfies LogLevel[]

@@ -1,6 +1,9 @@
 /** Mistakes of somebody who has not read the reference. Each must give the right result, or an error. */
-import { describe, expect, it } from 'vitest'
-import { type ConsumerOptions, consumer, entity } from '../../../../src/app/index.js'
+
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { toErrorResponse } from '../../../../src/app/http/errors.js'
+import { type ConsumerOptions, consumer, entity, RejectedError } from '../../../../src/app/index.js'
+import { setMaskedTexts } from '../../../../src/app/model/entity/masking.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'
 import { testEntity } from '../../../../src/testing/index.js'
@@ -25,16 +28,18 @@ describe('a change of the state', () => {
     cartOf(() => ({ total: 0, coupon: null, address: { zip: 0 }, ...fields }), options)
   const migratedWith = (fields: object) => ({ version: 2, migrations: { 1: (old: object) => ({ ...old, ...fields }) } })
 
-  const RETYPED = [
+  const CHANGES = [
     ['another type of a field', withFields({ total: '0.00' }), /field total \(string instead of number\)/],
     ['another type of a nested field', withFields({ address: { zip: '' } }), /field address.zip \(string/],
     ['another type without a migration', withFields({ total: 0n }, { version: 2 }), /bigint.*migrations: \{ 1/],
     ['another type with a migration', withFields({ total: 0n }, migratedWith({ total: 0n })), /^no error$/],
     ['a default for a field that was null', withFields({ coupon: '' }), /^no error$/],
+    ['a removed field, which a rollback would miss', withFields({ total: undefined }), /total.*set version: 2/],
+    ['a removed field under a higher version', withFields({ total: undefined }, { version: 2 }), /^no error$/],
   ] as const
 
   it.each([
-    ...RETYPED,
+    ...CHANGES,
     ['a migration that forgets a field', withFields({ tax: 0, tip: 0 }, migratedWith({ tax: 0 })), /cart\/a.* tip;/],
     [
       'one that forgets a nested field',
@@ -51,11 +56,7 @@ describe('a change of the state', () => {
     }),
   )
 
-  it.each([
-    ...RETYPED,
-    ['a removed field, which a rollback would miss', withFields({ total: undefined }), /total.*set version: 2/],
-    ['a removed field under a higher version', withFields({ total: undefined }, { version: 2 }), /^no error$/],
-  ] as const)('is judged by a deploy: %s', (_, After, outcome) => {
+  it.each(CHANGES)('is judged by a deploy: %s', (_, After, outcome) => {
     const settings = { minHosts: 0, maxHosts: 1, idleTimeoutMs: 1_000, memoryMb: 128 }
     const baseline = { registered: new Map(), active: manifestOf([Before], settings), schemaVersions: [], runners: [] }
     const problems = incompatibilities(manifestOf([After], settings), baseline, { raiseVersion: true })
@@ -75,6 +76,7 @@ describe('a reducer that computes with a field that stored items lack', () => {
   it.each<[string, Reducer]>([
     ['in place', ({ lines }) => lines[0]!.quantity++],
     ['in a sum', (state) => Object.assign(state, { total: state.lines.reduce((sum, line) => sum + line.quantity, 0) })],
+    ['twice', ({ lines }) => [lines[0]!.quantity++, lines[0]!.quantity++]],
     ['in a new item', ({ lines }) => lines.push({ price: 1, quantity: 2 * lines[0]!.quantity })],
   ])('fails instead of storing NaN %s', (_, reducer) => {
     const cart = testEntity(cartOf(initialState, { reducer }))
@@ -87,6 +89,97 @@ describe('a reducer that computes with a field that stored items lack', () => {
     const cart = testEntity(cartOf(initialState, { reducer }))
     cart.call.change()
     expect(cart.state).toMatchObject({ total: 5 })
+  })
+})
+
+describe('a reducer that looks up a missing key may store NaN', () => {
+  type State = { unit?: string; sum: number; means: Record<string, number[]> }
+  const Sensor = entity(
+    'sensor',
+    {
+      initialState: (id): State => ({ sum: id === 'broken' ? Number.NaN : 0, means: {} }),
+      events: {
+        measured(state, { value }: { value: number }) {
+          state.sum += state.unit === 'kW' ? 1_000 * value : value
+        },
+        opened(state, day: string) {
+          state.means[day] ??= [Number.NaN]
+        },
+      },
+    },
+    {
+      commands: {
+        measure: (ctx, value: number) => ctx.emit('measured', { value }),
+        open: (ctx, day: string) => ctx.emit('opened', day),
+      },
+    },
+  )
+
+  it.each([
+    ['its event', 'new', Number.NaN],
+    ['the stored state', 'broken', 1],
+  ])('that comes from %s', (_, id, value) => {
+    const sensor = testEntity(Sensor, id)
+    sensor.call.measure(value)
+    expect(sensor.state.sum).toBeNaN()
+  })
+
+  it('once it has given that key a default', () => {
+    const sensor = testEntity(Sensor)
+    sensor.call.open('monday')
+    expect(sensor.state.means).toEqual({ monday: [Number.NaN] })
+  })
+})
+
+describe('a command without schemas', () => {
+  const commands = {
+    arrow: (_: unknown, amount: number) => amount,
+    method(_: unknown, { length }: string) {
+      return length
+    },
+    withDefault: (_: unknown, amount: number, options = {}) => [amount, options],
+    withRest: (_: unknown, ...all: unknown[]) => all,
+  }
+  const Till = entity('till', { initialState: () => ({}), events: {} }, { commands })
+  const call = (name: keyof typeof commands, ...args: unknown[]) =>
+    Reflect.apply(testEntity(Till).call[name], null, args)
+
+  it.each(['arrow', 'method'] as const)('refuses an argument that its %s cannot see', (name) => {
+    expect(() => call(name, 5, { idempotencyKey: 'order-1' })).toThrow(/2 arguments; expected at most 1.*withOptions/)
+  })
+
+  it.each(['withDefault', 'withRest'] as const)('gets all arguments if it is declared %s', (name) => {
+    expect(call(name, 5, { tip: 1 })).toEqual([5, { tip: 1 }])
+  })
+
+  it('accepts a surplus undefined', () => {
+    expect(call('arrow', 5, undefined)).toBe(5)
+  })
+})
+
+describe('a secret in a rejection is masked', () => {
+  const details = { message: 'bad key sk_live_1', tried: new Set(['sk_live_1']), status: 401 }
+  const masked = { message: 'NO: bad key [secret]', details: { message: 'bad key [secret]', status: 401 } }
+  function setSecret(): void {
+    setMaskedTexts(['sk_live_1'])
+    onTestFinished(() => setMaskedTexts([]))
+  }
+
+  it('for the caller of a command', () => {
+    setSecret()
+    return scenario({}, async ({ app }) => {
+      const error = await app
+        .entity(List, 'a')
+        .reject(details)
+        .catch((error) => error)
+      expect(error).toMatchObject(masked)
+      expect(error.details.tried).toEqual(new Set(['[secret]']))
+    })
+  })
+
+  it("for the visitor of an app's own route", () => {
+    setSecret()
+    expect(toErrorResponse(new RejectedError('NO', details)).body).toMatchObject(masked)
   })
 })
 
@@ -144,23 +237,31 @@ describe('once events have expired', () => {
 
 describe('a consumer that keeps one total for all entities', () => {
   function totalOver(
-    options: Pick<ConsumerOptions<unknown>, 'partitions'>,
+    { checkReplay, ...options }: Pick<ConsumerOptions<unknown>, 'partitions'> & { checkReplay?: boolean },
     check: (fixture: Fixture) => Promise<void>,
   ) {
     const total = consumer('total', { source: List, maxAttempts: 1, ...options }, async (batch, ctx) => {
       ctx.put(['total'], ((await ctx.get<number>(['total'])) ?? 0) + batch.length)
     })
-    return scenario({ modules: [List, total] }, async (fixture) => {
+    return scenario({ hosts: 0 }, async (fixture) => {
+      const host = await fixture.cluster.host({ name: 'test', modules: [List, total], checkReplay })
       await Promise.all(upTo(8).map((number) => fixture.app.entity(List, `list-${number}`).add(1)))
       await fixture.cluster.clock.sleep('3s')
-      await check(fixture)
+      await check({ ...fixture, hosts: [host] })
     })
   }
 
-  it('fails if it has not chosen its partitions, each of which would count a part', () =>
+  it('fails in development if it has not chosen its partitions, each of which would count a part', () =>
     totalOver({}, async ({ app }) => {
       const { deadLetters } = await app.consumer('total').status()
       expect(deadLetters[0]?.error).toContain('partitions: 1')
+    }))
+
+  it('keeps working in production, where its reader may add up the parts, and warns once', () =>
+    totalOver({ checkReplay: false }, async ({ app, hosts: [host] }) => {
+      const rows = await take(4, app.consumer('total').rows<number>())
+      expect(rows.reduce((sum, { value }) => sum + value, 0)).toBe(8)
+      expect(host!.logs.filter((line) => line.includes('partitions: 1'))).toHaveLength(1)
     }))
 
   it.each([1, 4])('has a row in each of the %i partitions that it has chosen', (partitions) =>

@@ -5,6 +5,7 @@
  * the keys that were used. A *leaf* is a date or a byte array, which is mutable but cannot have a proxy. An *alias* is
  * one object in two places of the state, which is an error because a snapshot would restore two objects.
  */
+
 import { copyBytes } from '../../../../client/data/buffers.js'
 import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../../client/data/encodable.js'
 import { isBytes } from '../../../../common/base/bytes.js'
@@ -14,6 +15,7 @@ import { cloneValue, encode } from '../values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'
+import { NaNOrigin } from './nan-origin.js'
 import { copyOfLeaf, isLeaf } from './read-only.js'
 import { addRecord, changedConstantError, findRecord } from './shared-objects.js'
 import { isObject, type StateNode, stateError, targetOf } from './state-proxy.js'
@@ -38,11 +40,17 @@ export interface ReducerCost {
  * values that shares no object with anything else. The time this takes depends on what the reducer accesses, not on the
  * size of the state. See decision 0052.
  *
+ * @param event - The data that the reducer gets.
  * @returns The encoded delta from the old state to the new one, or null if the reducer has changed nothing.
  * @throws If the reducer throws or breaks a rule. The state must then be discarded.
  */
-export function reduce(state: object, cost: ReducerCost, reducer: (draft: object) => void): Uint8Array | null {
-  const draft = new Draft()
+export function reduce(
+  state: object,
+  cost: ReducerCost,
+  reducer: (draft: object) => void,
+  event?: unknown,
+): Uint8Array | null {
+  const draft = new Draft(event)
   try {
     reducer(draft.wrap(state, 0))
     draft.finish(state)
@@ -83,11 +91,14 @@ class Draft implements DraftAccess, ReducerTrace {
   #ownLeaves: Map<object, OwnLeaf> | null = null
   #isClosed = false
   #hasChangedConstant = false
-  /** The last key under which the reducer has found nothing. */
-  #missingKey: string | null = null
+  readonly #nanOrigin: NaNOrigin
   /** The objects without a node that `finish` has visited, and its current position. */
   readonly #visited = new Set<object>()
   readonly #path: string[] = ['state']
+
+  constructor(event: unknown) {
+    this.#nanOrigin = new NaNOrigin(event)
+  }
 
   wrap(target: object, depth: number): object {
     if (this.#external.size > 0 && this.#external.has(target)) return target
@@ -119,11 +130,12 @@ class Draft implements DraftAccess, ReducerTrace {
     if (this.#isClosed) throw stateError('the state was changed after its reducer returned; keep no reference to it')
     node.usedKeys ??= new Map()
     node.usedKeys.set(keyIn(node, key), true)
+    this.#nanOrigin.onWrite(key, value)
     return isObject(value) ? this.#admit(value) : value
   }
 
-  onMissing(key: unknown): void {
-    this.#missingKey = String(key)
+  onMissingOrNaN(key: unknown, value: unknown): void {
+    this.#nanOrigin.onRead(key, value)
   }
 
   usageOf(container: object): DraftNode | undefined {
@@ -174,7 +186,7 @@ class Draft implements DraftAccess, ReducerTrace {
     if (!isObject(value)) {
       this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
       if (typeof value !== 'number') expectStorablePart(value, this.#path)
-      else if (this.#missingKey !== null && Number.isNaN(value)) throw this.#computedNaN()
+      else if (Number.isNaN(value)) this.#expectIntendedNaN()
       return value
     }
     const object = this.#admit(value)
@@ -284,9 +296,11 @@ class Draft implements DraftAccess, ReducerTrace {
   }
 
   /** A state may hold NaN. But after a read of a missing field, it is the mark of a forgotten default or migration. */
-  #computedNaN(): Error {
-    const problem = `${formatPath(this.#path)} would be NaN, after reading ${JSON.stringify(this.#missingKey)}, which the state lacks`
-    return stateError(
+  #expectIntendedNaN(): void {
+    const missingKey = this.#nanOrigin.missingKey()
+    if (missingKey === null) return
+    const problem = `${formatPath(this.#path)} would be NaN, after reading ${JSON.stringify(missingKey)}, which the state lacks`
+    throw stateError(
       `${problem}; give it a default with ??, or raise the version and add it in a migration. If NaN is intended, store null`,
     )
   }

@@ -7,9 +7,8 @@
  * `AggregateError`).
  */
 
-import { isRecord } from '../../entity/equality.js'
 import { propertyOf } from '../../entity/error-tree.js'
-import { maskSecrets } from '../../entity/masking.js'
+import { maskSecrets, withoutSecrets } from '../../entity/masking.js'
 import { decode, encodeStrictly } from '../../entity/values.js'
 import type { TaskFailure } from '../api/types.js'
 import { classNamesOf, impliedClassNames } from './error-classes.js'
@@ -71,7 +70,7 @@ export class ErrorDetailsRecorder {
     try {
       const bytes = encodeStrictly(value)
       if (bytes.length > this.#fieldBytesLeft) return null
-      const copy = withoutSecrets(decode(bytes), 0) as T
+      const copy = withoutSecrets(decode(bytes)) as T
       this.#fieldBytesLeft -= bytes.length
       return { value: copy }
     } catch {
@@ -100,26 +99,4 @@ function isRecordedElsewhere(name: string, value: unknown, { code, status }: Tas
 function markersOf(error: object): string[] {
   const symbols = Object.getOwnPropertySymbols(error).filter((symbol) => Reflect.get(error, symbol) === true)
   return symbols.flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
-}
-
-/**
- * The limit on the nesting of a field. The rows that hold a failure add further levels, and must stay within the
- * encoder's limit.
- */
-const DEPTH_MAX = 32
-
-/** @throws Error if the value is nested too deeply, or has a secret that cannot be masked. */
-function withoutSecrets(value: unknown, depth: number): unknown {
-  if (depth > DEPTH_MAX) throw new Error('the value is nested too deeply')
-  const visit = (inner: unknown) => withoutSecrets(inner, depth + 1)
-  const visitEntry = ([key, inner]: [unknown, unknown]) => [visit(key), visit(inner)] as const
-  if (typeof value === 'string') return maskSecrets(value)
-  if (Array.isArray(value)) return value.map(visit)
-  if (value instanceof Set) return new Set([...value].map(visit))
-  if (value instanceof Map) return new Map([...value].map(visitEntry))
-  if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(visitEntry))
-  // Bytes cannot be masked without corrupting them, so a field whose bytes contain a secret is omitted.
-  const text = value instanceof Uint8Array ? String.fromCharCode(...value) : ''
-  if (maskSecrets(text) !== text) throw new Error('the bytes contain a secret')
-  return value
 }

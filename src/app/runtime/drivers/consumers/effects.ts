@@ -130,15 +130,23 @@ function restoreTimeOf(shard: Shard): number {
   return Math.max(0, restoredAtMs)
 }
 
-/** An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. */
+const warnedConsumers = new WeakSet<object>()
+
+/**
+ * An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. But a
+ * reader may add them up on purpose. So production only warns, since an error would turn all commits into dead letters.
+ */
 function expectKeyOfEntity(shard: Shard, commits: readonly EncodedCommit[], key: RowKey): void {
   const { type, shards: partitions, isPartitionedByDefault } = shard.definition as ConsumerDefinition
-  if (!isPartitionedByDefault) return
+  const { checksReplay: isDevelopment, logger } = shard.host.ports
+  if (!isPartitionedByDefault || (!isDevelopment && warnedConsumers.has(shard.definition))) return
   const text = key.join()
   if (commits.some(({ id }) => text.includes(id))) return
   const problem = `${type} reads a row whose key lacks the entity's id, but each of its ${partitions} partitions has its own rows`
   const advice = `for one shared row, give it a new name and partitions: 1; or set partitions: ${partitions}, and combine their rows`
-  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+  if (isDevelopment) throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+  warnedConsumers.add(shard.definition)
+  logger.log('warn', `${problem}; ${advice}`)
 }
 
 function createContext(

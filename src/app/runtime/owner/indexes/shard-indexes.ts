@@ -7,6 +7,7 @@
  *   holds the id from which entities may lack their entries. `IndexBuilder` advances it.
  * - A *blocker* is an entity whose entries cannot be computed, and that therefore stops a build.
  */
+
 import { assert } from '../../../../common/base/assert.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../../../model/entity/definition.js'
@@ -17,6 +18,7 @@ import {
   type IndexCatalog,
   isCurrentIndex,
   type RegisteredIndex,
+  withRebuilt,
 } from '../../../model/entity/indexes/catalog.js'
 import { findUnknownField, type IndexSpec, signatureOf } from '../../../model/entity/indexes/definition.js'
 import { type Entries, type EntriesOrError, excessOf, NO_ENTRIES } from '../../../model/entity/indexes/entries.js'
@@ -35,6 +37,7 @@ import { entryWrites, indexKeys } from '../../../model/entity/indexes/rows.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import { compareIds, type EntityKey, type RowWrite } from '../../../model/entity/rows.js'
 import { retryTransient } from '../../base/timing.js'
+import { updateCatalog } from '../../storage/indexes/catalog.js'
 import type { HostServices, ShardServices } from '../services.js'
 
 /** The text is part of the shard's record, which every batch rewrites. */
@@ -69,6 +72,8 @@ export class ShardIndexes {
   readonly #shard: ShardServices
   readonly #onWork: () => void
   #catalog = EMPTY_CATALOG
+  /** The ids of the indexes whose rebuild this owner has asked for. */
+  readonly #outdated = new Set<number>()
   /**
    * The indexes whose entries this code can compute, most important first. An entity's total number of entries is
    * limited. If it has too many, it is left out of the last indexes in this list.
@@ -168,7 +173,9 @@ export class ShardIndexes {
         this.#invalidate(index.id, { id: machine.key.id, error })
         after = NO_ENTRIES
       }
-      rows.push(...entryWrites(machine.key, index, { before, after }))
+      const writes = entryWrites(machine.key, index, { before, after })
+      if (!hasChanged && writes.length > 0) this.#onMigratedEntries(index)
+      rows.push(...writes)
       if (after.values.length > 0) next.set(index.id, after)
     }
     if (machine.isMigratedInMemory) this.#noteMigration()
@@ -213,6 +220,26 @@ export class ShardIndexes {
       const others = [...computed.values()].filter((each): each is Entries => !(each instanceof HoldfastError))
       computed.set(id, excessOf([...others, kept]) ?? kept)
     }
+  }
+
+  /**
+   * Has a complete index rebuilt once a refresh finds that it differs from the migrated states. Readers would otherwise get
+   * some prices in euros and others in cents. Marking only this shard as incomplete would not do, because it may finish
+   * before the next one begins (decision 0260).
+   */
+  #onMigratedEntries(index: RegisteredIndex): void {
+    const { ready, refreshFrom } = this.progress
+    if (refreshFrom === null || !ready.includes(index.id) || !isCurrentIndex(this.#catalog, index)) return
+    if (this.#outdated.has(index.id)) return
+    this.#outdated.add(index.id)
+    this.save(withBuild(this.progress, index.id, newBuild(index.id)))
+    this.#onWork()
+    const { host, key, definition, fence, end } = this.#shard
+    const type = { app: key.app, type: key.type, shards: definition.shards }
+    const rebuild = () => updateCatalog(host.ports.db, type, (catalog) => withRebuilt(catalog, index))
+    retryTransient(host.ports, () => !fence.hasEnded, rebuild)
+      .then(() => this.refreshCatalog())
+      .catch(end)
   }
 
   /** Records that some entries depend on this code's migrations, so that the next release refreshes them. */
