@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { App } from '../../src/app/index.js'
 import { messageOf } from '../../src/app/model/entity/outcome.js'
 import { keys } from '../../src/app/model/entity/rows.js'
-import { type CheckResult, check } from '../../src/app/runtime/diagnostics/check.js'
+import { type CheckResult, checkForRepair } from '../../src/app/runtime/diagnostics/check.js'
 import type { DamagedIndex } from '../../src/app/runtime/diagnostics/check-indexes.js'
 import { readApps } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -99,7 +99,7 @@ differ, which cannot be read until that has finished.`,
       const modules = await Promise.all((options.modules ?? []).map(importModule))
       const result: CheckResult & { repairs?: string[] } = await withCluster(context, options, async (db) => {
         await selectApps(db, app)
-        const found = await check(db, app, { modules, onDamagedIndex: (index) => damaged.push(index) })
+        const found = await checkForRepair(db, app, { modules }, (index) => damaged.push(index))
         if (!options.repair) return found
         return { ...found, repairs: await withApp(db, app, options, (client) => repairIndexes(client, damaged)) }
       })

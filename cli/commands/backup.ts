@@ -291,7 +291,7 @@ Restored apps are paused until you run "holdfast app resume".`,
     .action(async (location: string, { dataDir, peers = [DEFAULT_PEER], json, ...flags }: RestoreFlags) => {
       if (peers.length > 1 && (flags.name === undefined || flags.node === undefined))
         throw new HoldfastError('INVALID_ARGUMENT', '--name and --node are required when --peers lists several nodes')
-      const { restoreNode } = await import('../../src/server/index.js')
+      const { restoreNode } = await import('../../src/server/offline/restore.js')
       const restored = await restoreNode({ ...flags, location, dataDir, peers })
       warnIfUnencrypted(terminal, flags)
       const { node, cluster, from, version, timestamp, rows, bytes } = restored

@@ -185,7 +185,7 @@ async function prepareState(options: DevOptions, directory: DevDirectory): Promi
  * original is still running, and a new identity is safe in both cases.
  */
 async function forkAll(directory: DevDirectory, nodes: readonly DevNode[]): Promise<void> {
-  const { forkNode } = await import('../../src/server/index.js')
+  const { forkNode } = await import('../../src/server/offline/fork.js')
   for (const { number } of nodes) {
     await forkNode({ dataDir: directory.dataFolder(number), name: `at port ${nodes[0]!.port}` })
   }

@@ -116,7 +116,7 @@ majority is permanently lost, see "holdfast recovery --help".`,
     .option('--join <host:port>', 'with --node: the peer address of a running node', address)
     .addOption(new Option('--certs <folder>', "the node's certificate folder").env('HOLDFAST_CERTS'))
     .action(async (flags: RejoinFlags) => {
-      const { rejoinNode } = await import('../../src/server/index.js')
+      const { rejoinNode } = await import('../../src/server/offline/rejoin.js')
       const { node, cluster, backupDirectory } = await rejoinNode({
         dataDir: flags.dataDir,
         certs: flags.certs,
@@ -155,7 +155,7 @@ you run "holdfast app resume"; see docs/guides/staging.md.`,
     .requiredOption('--data-dir <folder>', "a copy of one node's data directory, which no node is using")
     .requiredOption('--name <name>', 'the name of the new cluster, the same for all of its nodes')
     .action(async (flags: { dataDir: string; name: string; json?: true }) => {
-      const { forkNode } = await import('../../src/server/index.js')
+      const { forkNode } = await import('../../src/server/offline/fork.js')
       const fork = await forkNode({ dataDir: flags.dataDir, name: flags.name })
       await writeResult(
         terminal,

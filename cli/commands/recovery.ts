@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
-import type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from '../../src/client/index.js'
+import type { RecoveryPlan, RecoveryReport } from '../../src/client/index.js'
+import type { MissingWrites, RecoverySpan } from '../../src/client/recovery/types.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { versionMs } from '../../src/common/base/version.js'
 import { clusterCommand, commandGroup } from '../command.js'

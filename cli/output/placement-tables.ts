@@ -1,4 +1,4 @@
-import type { PlacementOperation, PlacementReport } from '../../src/client/index.js'
+import type { PlacementReport } from '../../src/client/index.js'
 import {
   describeBusy,
   describeOperation,
@@ -6,6 +6,7 @@ import {
   describeSize,
   formatMebibytes,
 } from '../../src/common/base/placement.js'
+import type { PlacementOperation } from '../../src/common/protocol/placement.js'
 import { table } from './tables.js'
 
 const ROWS_MAX = 10

@@ -6,21 +6,11 @@
 
 export type { Role } from '../common/access/policy.js'
 export type { Duration } from '../common/base/duration.js'
-export { type ErrorCode, errorCodes, HoldfastError } from '../common/base/errors.js'
+export { type ErrorCode, HoldfastError } from '../common/base/errors.js'
 export type { LeveledLogger } from '../common/base/logger.js'
-export type {
-  NodeHealth,
-  NodeMembership,
-  PlacementOperationKind,
-  PlacementProgress,
-  PlacementRule,
-  PlacementSettings,
-} from '../common/base/placement.js'
-export type { RequestTotals } from '../common/base/request-counter.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'
-export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'
-export type { NodeSecurity } from '../common/protocol/status.js'
+export type { PlacementReport } from '../common/protocol/placement.js'
 export type { AuthApi, UserInfo, UserSettings } from './auth.js'
 export type {
   Bucket,
@@ -39,10 +29,10 @@ export type { JsonKey } from './data/key-json.js'
 export type { KeyInput, KeyType, StoredKey } from './data/keys.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
 export type { Election, Lock, LockOptions } from './locks/types.js'
-export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
+export type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'
 export type { EntryPage, ScanQuery } from './scans/types.js'
-export type { ClusterStatus, MemberReport, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
+export type { ClusterStatus, NodeReport, RangeInfo, RangeReport } from './status.js'
 export { outsideTransaction } from './transactions/callback-scope.js'
 export type {
   Guard,

@@ -85,7 +85,6 @@ const known = {
     ...spans,
     from: 'strict',
     batch: 'any',
-    coalesce: 'any',
     keysOnly: 'any',
     raw: 'any',
   } satisfies Names<WatchOptions>,

@@ -144,17 +144,11 @@ export interface WatchOptions extends SpanOptions, RawOptions {
   readonly batch?:
     | {
         /**
-         * The maximum number of changes.
+         * The maximum number of changes. A batch also ends at about 1 MiB.
          *
          * @defaultValue 1000
          */
         readonly maxSize?: number | undefined
-        /**
-         * The approximate maximum size in bytes.
-         *
-         * @defaultValue 1 MiB
-         */
-        readonly maxBytes?: number | undefined
         /**
          * How long a batch that is not full waits for more changes. At most one minute.
          *
@@ -163,12 +157,6 @@ export interface WatchOptions extends SpanOptions, RawOptions {
         readonly linger?: Duration | undefined
       }
     | undefined
-  /**
-   * Keeps only the last change of each key within a batch.
-   *
-   * @defaultValue false
-   */
-  readonly coalesce?: boolean | undefined
   /**
    * Omits the values, so that each change's `value` is undefined.
    *
@@ -566,7 +554,8 @@ export interface Holdfast {
    * the permissions to read and write the span. The timeout applies to each request.
    *
    * @returns The number of deleted keys.
-   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`.
+   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`, and for
+   * a prefix that selects values within a bucket that this client has opened.
    * `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
    * @example
    * ```ts

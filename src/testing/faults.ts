@@ -61,13 +61,8 @@ export type InjectedFault =
   | {
       /** Degrades all network links. */
       readonly kind: 'slow network'
-      /** The minimum one-way latency. */
+      /** The one-way latency. */
       readonly delay: Duration
-      /**
-       * The maximum random latency that is added to each message.
-       * @defaultValue 0
-       */
-      readonly jitter?: Duration
       /**
        * The probability that a message is lost, from 0 to 1.
        * @defaultValue 0
@@ -108,12 +103,13 @@ export function toFaultAction(
   expectArgument('the fault', fault, 'an object')
   if (!KINDS.includes(fault.kind)) throw invalidArgument('kind', fault.kind, `one of ${KINDS.join(', ')}`)
   if (fault.kind === 'slow network') {
-    const { delay, jitter = 0, loss = 0 } = fault
+    if ('jitter' in fault) throw invalidArgument('jitter', fault.jitter, 'only delay and loss')
+    const { delay, loss = 0 } = fault
     if (!Number.isFinite(loss) || loss < 0 || loss > 1) throw invalidArgument('loss', loss, 'a number from 0 to 1')
     const quality = {
       ...healthyLink,
       delayMs: durationMs('delay', delay),
-      jitterMs: durationMs('jitter', jitter),
+      jitterMs: 0,
       loss,
     }
     return { kind: 'links', quality }

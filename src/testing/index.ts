@@ -20,7 +20,6 @@
 
 import '../common/process/server-package.js'
 
-export type { Duration } from '../common/base/duration.js'
 export { checkReplay } from './check-replay.js'
 export type { InjectedFault, ScheduledFault } from './faults.js'
 export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'

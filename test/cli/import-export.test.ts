@@ -144,7 +144,7 @@ describe('import', () => {
 
   it('uses msgpack for rows without a codec, and reports rows and rate', async () => {
     const { json } = await cli.run(['import', rowsFile(many), '--json'])
-    expect(json).toMatchObject([{ rows: 1_000, splits: 0 }])
+    expect(json).toMatchObject([{ rows: 1_000 }])
     expect([...cli.cluster.rows.values()].every((entry) => entry.codec === 'msgpack')).toBe(true)
   })
 
@@ -236,39 +236,6 @@ describe('import', () => {
     expect(err).toMatch(/line 3: no space\. \d rows were written before the import stopped \(DISK_FULL\)/)
     expect(exit).toBe(3)
     expect(calls).toBeLessThan(12)
-  })
-
-  it.each(['file', 'standard input'])('--presplit splits by the keys of a %s', async (source) => {
-    const file = rowsFile(many)
-    const argv = ['import', ...(source === 'file' ? [file] : []), '--presplit', '4', '--json']
-    const { json } = await cli.run(argv, readFileSync(file, 'utf8'))
-    expect(json).toMatchObject([{ rows: 1_000, splits: 3 }])
-    expect(cli.cluster.splits).toEqual([
-      ['k', 250],
-      ['k', 500],
-      ['k', 750],
-    ])
-  })
-
-  it('--presplit reports if there are too few different keys', async () => {
-    const { err } = await cli.run([
-      'import',
-      rowsFile([
-        { key: 'a', value: 1 },
-        { key: 'b', value: 1 },
-      ]),
-      '--presplit',
-      '5',
-    ])
-    expect(cli.cluster.splits).toEqual(['b'])
-    expect(err).toContain('divided into 2 parts only, not 5')
-  })
-
-  it('--presplit continues if a range already begins at a key', async () => {
-    cli.cluster.split = () => Promise.reject(new HoldfastError('INVALID_ARGUMENT', 'a range begins there'))
-    expect((await cli.run(['import', rowsFile(many), '--presplit', '4', '--json'])).json).toMatchObject([
-      { splits: 0, rows: 1_000 },
-    ])
   })
 })
 

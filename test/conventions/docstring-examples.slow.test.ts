@@ -13,7 +13,7 @@ import { check, cloneValue, consumer, createApp, entity, RejectedError, task, gr
 import { expose, exposeList, deleteApp, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
 import { fromNodeHandler, limit } from 'holdfast/app'
 import { workflow, CancelledError, StepFailedError } from 'holdfast/app'
-import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast-server'
+import { startNode } from 'holdfast-server'
 import session from 'express-session'
 import { Keyv } from 'keyv'
 import { HoldfastStore } from 'holdfast/express-session'

@@ -49,7 +49,7 @@ const callOptions = { timeout: 1_000, signal: new AbortController().signal }
 const faults = [
   { kind: 'partition', target: 1, shape: 'peers', at: 1, duration: '1s' },
   { kind: 'clock skew', target: 'leader', offset: '-1s', at: 1, duration: 1 },
-  { kind: 'slow network', delay: 1, jitter: 1, loss: 0.1, at: 1, duration: 1 },
+  { kind: 'slow network', delay: 1, loss: 0.1, at: 1, duration: 1 },
 ]
 const simulated = testing.simulate({ seed: 1 })
 
@@ -90,23 +90,6 @@ const functions: Record<string, CallCase> = {
       },
     ],
   },
-  forkNode: { call: server.forkNode, args: [{ dataDir: INVALID_PATH, name: 'copy' }] },
-  restoreNode: {
-    call: server.restoreNode,
-    args: [
-      {
-        location: INVALID_PATH,
-        backupKey: INVALID_PATH,
-        dataDir: INVALID_PATH,
-        peers: [UNREACHABLE],
-        node: 1,
-        name: 'copy',
-        replicas: 1,
-        at: 1,
-      },
-    ],
-  },
-  rejoinNode: { call: server.rejoinNode, args: [{ dataDir: INVALID_PATH, from: { node: 1, join: UNREACHABLE } }] },
   startLocalCluster: { call: startLocalCluster, args: [{ nodes: 99 }] },
   simulate: {
     call: testing.simulate,
@@ -154,8 +137,7 @@ const methods: Record<string, () => CallCase> = {
   expire: () => clientCase('expire', ['a', '1m', { ...callOptions, ifVersion: 0 }]),
   count: () => clientCase('count', [{ ...callOptions, prefix: 'a', consistency: 'linearizable' }]),
   delete: () => clientCase('delete', ['a', { ...callOptions, ifVersion: 0 }]),
-  watch: () =>
-    clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),
+  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 } }]),
   scan: () =>
     clientCase('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
   scanPage: () => clientCase('scanPage', [{ ...read, prefix: 'a', limit: 3, cursor: null }]),

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { nodesTable, statusSummary } from '../../cli/output/status-tables.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
-import { rejoinNode } from '../../src/server/index.js'
+import { rejoinNode } from '../../src/server/offline/rejoin.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
 import { WAIT } from '../support/wait.js'
 import { protoClient } from './proto-client.js'

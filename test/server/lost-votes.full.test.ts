@@ -1,7 +1,7 @@
 import { cp, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
-import { rejoinNode } from '../../src/server/index.js'
+import { rejoinNode } from '../../src/server/offline/rejoin.js'
 import { CliProcess, runHoldfast } from '../cli/cli-process.js'
 import { WAIT } from '../support/wait.js'
 import { ignoreUnavailable, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'

@@ -71,7 +71,7 @@ export interface AppOptions extends AppDefinitions {
 
 /**
  * A host's memory limits. Above a limit, the least recently used entities are evicted, and their next use loads them
- * again. An entity that is being watched or has a call in progress is not evicted.
+ * again. An entity that is being watched or has a call in progress is not evicted. Any other is after an idle minute.
  */
 export interface MemoryOptions {
   /**
@@ -86,20 +86,6 @@ export interface MemoryOptions {
    * @defaultValue 256 MiB
    */
   readonly maxBytes?: number | undefined
-  /**
-   * How many of those bytes are kept as objects, which take about three times the space. Beyond this, rarely used
-   * states are decoded for each call.
-   *
-   * @defaultValue A sixteenth of the host's memory beyond 128 MiB, and at least 16 MiB. That memory is the least of the
-   * machine's, the container's, the heap limit and a deployed app's `memoryMb`. In a simulation, always 16 MiB.
-   */
-  readonly maxDecodedBytes?: number | undefined
-  /**
-   * An entity that has not been used for this long is evicted.
-   *
-   * @defaultValue `'1m'`
-   */
-  readonly idleTimeout?: Duration | undefined
 }
 
 /** The options of {@link App.rebuildEntity}. */

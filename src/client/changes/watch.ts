@@ -24,9 +24,8 @@ export async function* changeBatches<T>(
   options: WatchOptions,
 ): AsyncGenerator<ChangeBatch<T>, void, undefined> {
   checkOptions('watch', options)
-  const { timeout, signal, keysOnly = false, coalesce = false } = options
+  const { timeout, signal, keysOnly = false } = options
   expectArgument('keysOnly', keysOnly, 'true or false')
-  expectArgument('coalesce', coalesce, 'true or false')
   const request = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
   const hidden = hiddenSpan(storedSpan(options), options)
   for await (const batch of core.changes(request, { timeout, signal })) {
@@ -34,11 +33,10 @@ export async function* changeBatches<T>(
     // because the caller needs a fresh cursor before its last one expires.
     const stored = withoutWaiters(batch.changes, request)
     const visible = hidden ? stored.filter(({ key }) => !contains(hidden, key)) : stored
-    const changes = coalesce ? lastOfEachKey(visible) : visible
     yield {
       cursor: batch.cursor,
       snapshot: batch.snapshot,
-      changes: changes.map((change) => changeOf<T>(change, options)),
+      changes: visible.map((change) => changeOf<T>(change, options)),
     }
   }
 }
@@ -51,15 +49,13 @@ function fromOf({ from = 'now' }: WatchOptions): FeedRequest['from'] {
 
 function sizeOf({ batch = {} }: WatchOptions): Pick<FeedRequest, 'changesMax' | 'bytesMax' | 'lingerMs'> {
   expectArgument('batch', batch, 'an object')
-  const count = 'a positive integer or undefined'
-  expectOptions(batch, { maxSize: count, maxBytes: count, linger: 'a duration or undefined' })
-  const { maxSize = CHANGES_MAX_DEFAULT, maxBytes = limits.changesBytesMax, linger = 0 } = batch
-  return { changesMax: maxSize, bytesMax: maxBytes, lingerMs: durationMs('linger', linger, { maxMs: LINGER_MS_MAX }) }
-}
-
-function lastOfEachKey(changes: readonly StoredChange[]): readonly StoredChange[] {
-  const last = new Map(changes.map((change) => [change.key, change]))
-  return changes.filter((change) => last.get(change.key) === change)
+  expectOptions(batch, { maxSize: 'a positive integer or undefined', linger: 'a duration or undefined' })
+  const { maxSize = CHANGES_MAX_DEFAULT, linger = 0 } = batch
+  return {
+    changesMax: maxSize,
+    bytesMax: limits.changesBytesMax,
+    lingerMs: durationMs('linger', linger, { maxMs: LINGER_MS_MAX }),
+  }
 }
 
 function changeOf<T>({ key, version, codec, value, expiresAt }: StoredChange, options: WatchOptions): Change<T> {

@@ -38,10 +38,6 @@ const NAME_CHARACTERS_MAX = 100
  *
  * @throws HoldfastError FAILED_PRECONDITION if the directory is in use or belongs to no cluster; INVALID_ARGUMENT if
  * the name is invalid.
- * @example
- * ```ts
- * for (const dataDir of ['copy/1', 'copy/2', 'copy/3']) await forkNode({ dataDir, name: 'staging' })
- * ```
  */
 export async function forkNode(options: ForkOptions): Promise<ForkResult> {
   expectOptions(options, { dataDir: 'a string', name: 'a string' })

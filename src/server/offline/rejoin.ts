@@ -56,11 +56,6 @@ export interface RejoinResult {
  * @throws HoldfastError FAILED_PRECONDITION if the directory is in use, if neither it nor the options identify the
  * node, if the node is running elsewhere, or if it has data and the running nodes lack a majority of some range;
  * NOT_FOUND if the directory or the node does not exist; UNAVAILABLE if no member answers at `from.join`.
- * @example
- * ```ts
- * // Node 3 has a new, empty disk.
- * await rejoinNode({ dataDir: '/var/lib/holdfast', from: { node: 3, join: '10.0.0.1:7500' } })
- * ```
  */
 export async function rejoinNode(options: RejoinOptions): Promise<RejoinResult> {
   expectOptions(options, { dataDir: 'a string', from: 'an object or undefined', certs: 'a string or undefined' })

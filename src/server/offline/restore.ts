@@ -103,10 +103,6 @@ const DESCRIPTOR_BYTES = 64 + 32 * REPLICAS_MAX
  * FAILED_PRECONDITION if the backups have an unsupported format or do not match `backupKey`, or the directory is not
  * empty; DATA_LOSS if a backup is corrupt or fails authentication; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE if the
  * location cannot be read.
- * @example
- * ```ts
- * await restoreNode({ location: './backups', backupKey: 'backup.key', dataDir: './restored', peers: ['127.0.0.1:7500'] })
- * ```
  */
 export async function restoreNode(options: RestoreOptions): Promise<RestoreResult> {
   expectArgument('the options', options, 'an object')

@@ -17,8 +17,8 @@ describe('the budget for decoded states', () => {
     vi.spyOn(process, 'constrainedMemory').mockReturnValueOnce(640 * MiB)
     expect(hostLimits().unpackedBytesMax).toBe(32 * MiB)
   })
+})
 
-  it('is maxDecodedBytes if that is set', () => {
-    expect(withMemoryOptions(hostLimits(4_096), { maxDecodedBytes: 5 }).unpackedBytesMax).toBe(5)
-  })
+it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {
+  expect(() => withMemoryOptions(hostLimits(4_096), { [name]: 5 })).toThrow(`there is no option "${name}"`)
 })

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { restoreNode } from '../../../src/server/index.js'
+import { restoreNode } from '../../../src/server/offline/restore.js'
 import { runHoldfast } from '../../cli/cli-process.js'
 import { rejectionOf, ServerFixture } from '../support.js'
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterEach, expect, it } from 'vitest'
 import { withRepository } from '../../../src/server/backup/stores/open.js'
-import { restoreNode } from '../../../src/server/index.js'
+import { restoreNode } from '../../../src/server/offline/restore.js'
 import { runHoldfast } from '../../cli/cli-process.js'
 import { ServerFixture } from '../support.js'
 

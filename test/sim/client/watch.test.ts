@@ -72,15 +72,15 @@ describe('a watcher', () => {
     expect((await watcher.take(2)).flat()).toEqual(['a1=2', '-a0'])
   })
 
-  it('supports linger, coalesce and keysOnly', async () => {
+  it('supports linger and keysOnly', async () => {
     const { put, watch, currentCursor } = await startCluster()
     const from = await currentCursor()
-    const watcher = watch({ from, coalesce: true, batch: { linger: 500 } })
+    const watcher = watch({ from, batch: { linger: 500 } })
     await watcher.next()
     const lingering = watcher.pull()
     for (const [value, key] of ['a', 'b', 'a'].entries()) await put(value, key)
     await watcher.next()
-    expect(formatChanges(await lingering)).toEqual(['b=1', 'a=2'])
+    expect(formatChanges(await lingering)).toEqual(['a=0', 'b=1', 'a=2'])
     expect(await watch({ from, keysOnly: true, batch: { maxSize: 2 } }).take(3)).toEqual([
       ['a=undefined', 'b=undefined'],
       ['a=undefined'],
@@ -229,9 +229,9 @@ describe('a watcher', () => {
   it('does not linger while one of its ranges has enough changes for a batch', async () => {
     const { cluster, put, watch, currentCursor } = await startCluster({ splitAt: ['b', 'c', 'd'].map(rawKey) })
     const from = await currentCursor()
-    for (let count = 0; count < 20; count++) await put('x'.repeat(5_000), 'a')
+    for (let count = 0; count < 20; count++) await put('x'.repeat(65_000), 'a')
     const beforeMs = cluster.nowMs
-    await watch({ from, batch: { maxBytes: 80_000, linger: 5_000 } }).take(1)
+    await watch({ from, batch: { linger: 5_000 } }).take(1)
     expect(cluster.nowMs - beforeMs).toBeLessThan(1_000)
   })
 
@@ -265,6 +265,8 @@ describe('a watcher', () => {
       [{ from: cursor, prefix: 'a' }, /the cursor is for other keys/],
       [{ from: encodeCursor({ ...decodeCursor(cursor), cluster: 'other' }) }, /the cursor is from cluster other/],
       [{ batch: { maxSize: 0 } }, /maxSize is 0; expected a positive integer/],
+      [{ coalesce: true } as never, /coalesce/],
+      [{ batch: { maxBytes: 1 } } as never, /maxBytes/],
       [{ batch: { linger: -1 } }, /linger is -1; expected a duration from 0ms to 1m/],
       [{ start: 'a', end: 'a' }, /the span has no keys/],
       [{ limit: 1 }, /has no option "limit"/],

@@ -71,8 +71,6 @@ export interface CheckOptions extends AppDefinitions {
    * Called for each entity, so that you can check your own invariants. All entities are read from one snapshot.
    */
   readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
-  /** Called once for each index that has a problem. `rebuild()` of its handle repairs it. */
-  readonly onDamagedIndex?: ((index: DamagedIndex) => void) | undefined
 }
 
 /** An entity as {@link check} read it from the store. */
@@ -132,12 +130,21 @@ const STUCK_MS = 20_000
  * const { problems } = await check(db, 'site', { entities: [Counter] })
  * ```
  */
-export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
+export function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
+  return checkForRepair(db, app, options, () => {})
+}
+
+/** Like `check`, but also reports each index that `holdfast app check --repair` has to rebuild. */
+export async function checkForRepair(
+  db: Holdfast,
+  app: string,
+  options: CheckOptions,
+  onDamagedIndex: (index: DamagedIndex) => void,
+): Promise<CheckResult> {
   expectName('app', app)
   expectOptions(options, {
     ...DEFINITION_OPTION_TYPES,
     onEntity: 'a function or undefined',
-    onDamagedIndex: 'a function or undefined',
   })
   const definitions = new Map(definitionsIn(listedDefinitions(options)))
   for (const builtIn of [scheduler, genericLimiter]) definitions.set(builtIn.type, builtIn)
@@ -183,7 +190,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
       shard.addRow(row)
     }
     shard?.finish()
-    for (const each of indexChecks.values()) for (const index of await each.finish()) options.onDamagedIndex?.(index)
+    for (const each of indexChecks.values()) for (const index of await each.finish()) onDamagedIndex(index)
   })
   // The links are checked by loading runs, which needs intact logs.
   if (result.problems.length > 0) return result

@@ -7,7 +7,6 @@
  */
 
 import { expectOptions } from '../../../common/base/arguments.js'
-import { durationMs } from '../../../common/base/duration.js'
 import type { MemoryOptions } from '../../model/app-types.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { AppPorts } from '../base/ports.js'
@@ -30,15 +29,11 @@ export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}
   expectOptions(options, {
     maxEntities: count,
     maxBytes: count,
-    maxDecodedBytes: count,
-    idleTimeout: 'a duration or undefined',
   })
   return {
     ...limits,
     activationsMax: options.maxEntities ?? limits.activationsMax,
     activationBytesMax: options.maxBytes ?? limits.activationBytesMax,
-    unpackedBytesMax: options.maxDecodedBytes ?? limits.unpackedBytesMax,
-    idleMs: durationMs('memory.idleTimeout', options.idleTimeout ?? limits.idleMs),
   }
 }
 

@@ -1,4 +1,3 @@
-import type { PlacementOperation } from '../../../client/index.js'
 import {
   describeBusy,
   describeOperation,
@@ -6,6 +5,7 @@ import {
   describeSize,
   formatMebibytes,
 } from '../../../common/base/placement.js'
+import type { PlacementOperation } from '../../../common/protocol/placement.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, PATHS, type Page, table } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'

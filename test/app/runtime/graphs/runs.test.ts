@@ -9,8 +9,8 @@ import {
   type Run,
   SkipBranch,
   task,
-  toMermaid,
 } from '../../../../src/app/index.js'
+import { toMermaid } from '../../../../src/app/model/workflow/graphs/diagram.js'
 import { checkGraph, type NodeSpec } from '../../../../src/app/model/workflow/graphs/graph.js'
 import { toSvg } from '../../../../src/platform/console/drawing.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'

@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest'
-import { check, type DamagedIndex } from '../../../../src/app/index.js'
+import { check } from '../../../../src/app/index.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { shardNumber } from '../../../../src/app/model/entity/rows.js'
+import { checkForRepair } from '../../../../src/app/runtime/diagnostics/check.js'
+import type { DamagedIndex } from '../../../../src/app/runtime/diagnostics/check-indexes.js'
 import type { BatchOperation } from '../../../../src/client/index.js'
 import { APP, Auction, openAuctions, prices, SHARDS, withSite } from './auctions.js'
 
@@ -33,7 +35,7 @@ it.each<[string, BatchOperation[]]>([
     await app.index(Auction, 'byPrice').ready()
     await db.batch(damage)
     const damaged: DamagedIndex[] = []
-    const { problems } = await check(db, APP, { onDamagedIndex: (index) => damaged.push(index) })
+    const { problems } = await checkForRepair(db, APP, {}, (index) => damaged.push(index))
     expect(problems).toEqual([expect.stringContaining(problem)])
     expect(damaged).toEqual([{ type: 'auction', name: 'byPrice', isCurrent: true }])
     await app.index(Auction, 'byPrice').rebuild()
