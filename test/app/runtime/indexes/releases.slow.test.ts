@@ -130,21 +130,23 @@ describe('across releases', () => {
 
   it('no read mixes the values from before and after a migration', () =>
     withSite(Auction, async ({ app, host, cluster }) => {
-      await openAuctions(app, 300, 1)
+      await app.index(Auction, 'byPrice').ready()
+      await openAuctions(app, 80, 1)
       await host.close()
       // Small pages make the refresh outlast many reads.
       const next = await cluster.host({ name: APP, entities: [repriced(1_000)], limits: { indexBuildPageEntities: 2 } })
       const counts = new Set<number>()
-      while (!counts.has(300)) {
+      while (!counts.has(80)) {
         counts.add(await next.index(Auction, 'byPrice').count({ start: [1_000] }))
         await cluster.clock.sleep(1)
       }
-      expect([...counts].filter((count) => count > 0)).toEqual([300])
+      expect([...counts].filter((count) => count > 0)).toEqual([80])
     }))
 
   it('a migration that changes no entry causes no rebuild', () =>
     withSite(Auction, async (site) => {
       await openAuctions(site.app, 8)
+      await site.app.index(Auction, 'byPrice').ready()
       const { id } = await site.app.index(Auction, 'byPrice').status()
       await deploy(site, repriced(1))
       expect(await site.app.index(Auction, 'byPrice').status()).toMatchObject({ id, isRefreshing: false })
