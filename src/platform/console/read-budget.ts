@@ -40,7 +40,7 @@ export function withReadBudget(db: Holdfast): Holdfast {
       })
     },
   })
-  return Object.assign(new HoldfastClient(budgeted, 'msgpack'), { auth: db.auth })
+  return Object.assign(new HoldfastClient(budgeted, 'msgpack'), { auth: db.auth, cluster: db.cluster })
 }
 
 class Budget {

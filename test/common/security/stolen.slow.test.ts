@@ -77,7 +77,7 @@ const ATTACKS: Record<string, (db: Holdfast) => Promise<unknown>> = {
   expireSpec: (db) => db.expire(deployKeys.spec('shop'), '1s', { ifVersion: 1 }),
   replaceCode: (db) => write(db, deployKeys.chunk('shop', 1, 'hash')),
   pause: (db) => write(db, deployKeys.home('shop')),
-  eraseLogs: (db) => db.deleteRange({ prefix: [...deployKeys.logs('shop'), 'batches', 0] }),
+  eraseLogs: (db) => write(db, [...deployKeys.logs('shop'), 'batches', 0]),
   status: (db) => db.cluster.status(),
   split: (db) => db.cluster.split(`m${splits++}`),
   readHashes: (db) => db.auth.dump(),
@@ -201,7 +201,10 @@ it('a caller with a password goes on after all tokens were revoked', async () =>
   const box = await boxOf(await fixture.as('client', { user: 'call', password: PASSWORD }))
   await box.add()
   await fixture.root.auth.load(await fixture.root.auth.dump())
-  await expect(box.add()).resolves.toBeUndefined()
+  const observed = await boxOf(fixture.root)
+  const before = await observed.query('n')
+  await box.add()
+  expect(await observed.query('n')).toBe(before + 1)
 })
 
 it('what `backup` reads does not have the key that signs tokens', async () => {

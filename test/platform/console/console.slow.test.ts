@@ -8,6 +8,7 @@ import * as sellers from '../../../docs/snippets/workflows/sellers.js'
 import { totals } from '../../../docs/snippets/workflows/totals.js'
 import { type App, consumer, createApp, fn, limit } from '../../../src/app/index.js'
 import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/model/entity/rows.js'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { connect, type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
@@ -556,7 +557,11 @@ describe('the console', () => {
 
   it.each([
     ['the nodes', () => vi.spyOn(cluster.db.cluster, 'status'), /could not be checked.*the cluster.*no answer/s],
-    ['the list of apps', () => vi.spyOn(cluster.db, 'scan'), /could not be checked.*all apps.*no answer.*Nodes up/s],
+    [
+      'the list of apps',
+      () => vi.spyOn(HoldfastClient.coreOf(cluster.db)!, 'scanner'),
+      /could not be checked.*all apps.*no answer.*Nodes up/s,
+    ],
   ])('says on the overview that %s cannot be read, and shows the rest', async (_, spyOn, shown) => {
     const spy = spyOn().mockImplementation((): never => {
       throw new HoldfastError('UNAVAILABLE', 'no answer')

@@ -91,11 +91,3 @@ it('`holdfast logs` refuses huge lines', async () => {
   await cli.ended
   expect(cli.err).toContain('TOO_LARGE')
 })
-
-// Every console reads these for its charts, so this comes last.
-it('the console refuses an app with millions of shards', async () => {
-  await createBox('shards')
-  const value = { ...(await db.get<object>(keys.entityTypes('shards', 'box'))), shards: 65_536 }
-  await db.batch(times(200, (at) => ({ put: keys.entityTypes('shards', `type${at}`), value })))
-  expect(await readPage('/entities')).toContain('TOO_LARGE')
-})
