@@ -6,7 +6,7 @@ import { Model } from './model.js'
 import { APP, Platform } from './platform.js'
 import { scheduledRuns } from './scheduling.js'
 import { networkFault } from './serving.js'
-import { callDuringShutdown, lateCommit, pendingWork } from './waking.js'
+import { callDuringShutdown, lateCommit, PENDING_WORK_APPS, pendingWork } from './waking.js'
 
 /** Seeds take these in turn. Every other one checks the main promise: that no pending work is forgotten. */
 const SCENARIOS = [
@@ -28,7 +28,7 @@ export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): P
   const platform = new Platform({ seed, keepEvents, nodes })
   const { cluster, random, counts } = platform
   // Runners with `--apps` use other rows of the registry.
-  platform.runnerApps = new SeededRandom(seed).fork('apps').pick([null, [APP, 'other']])
+  platform.runnerApps = new SeededRandom(seed).fork('apps').pick([null, [APP, ...PENDING_WORK_APPS]])
   const run = async () => {
     platform.count(scenario.name)
     await Promise.all(Array.from({ length: 1 + random.below(3) }, () => platform.addMachine()))

@@ -6,6 +6,7 @@ import { HOST_LIMITS } from './machine.js'
 import { CAUSES, type Model } from './model.js'
 import { APP, type Platform } from './platform.js'
 
+export const PENDING_WORK_APPS = ['north', 'south', 'west']
 const LATENESS_MS = 10_000
 const LATE_COMMIT_MS = 70_000
 /** Long enough for the app to go to sleep first. */
@@ -21,7 +22,7 @@ interface Work {
 /** With no further calls, all acknowledged work gets done within ten seconds of its time, once the faults have ended. */
 export async function pendingWork(platform: Platform, model: Model): Promise<void> {
   const { cluster } = platform
-  const apps = ['north', 'south', 'west']
+  const apps = PENDING_WORK_APPS
   await Promise.all(apps.map((app) => platform.deploy(model.program(), { app })))
   const callers = await Promise.all(apps.map((app) => platform.addCaller(app)))
   let isCalling = true
