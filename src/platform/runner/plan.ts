@@ -122,6 +122,15 @@ export function planHosts(situation: Situation, runners: RunnerViews, count: num
   return planner.plan
 }
 
+/** The ids wrap around, because a forged `lastHostId` could otherwise use them up for good. */
+function nextHostId({ lastHostId, hosts, lostHosts }: Plan): number {
+  const used = new Set([...hosts.map(({ id }) => id), ...lostHosts])
+  let id = lastHostId
+  do id = (id % Number.MAX_SAFE_INTEGER) + 1
+  while (used.has(id))
+  return id
+}
+
 class Planner {
   plan: Plan
   readonly #situation: Situation
@@ -214,7 +223,7 @@ class Planner {
     }
     const [runner, freeMb] = best
     this.#freeMb.set(runner, freeMb - wanted.memoryMb)
-    const id = plan.lastHostId + 1
+    const id = nextHostId(plan)
     const { generation } = plan
     const host: PlannedHost = {
       id,

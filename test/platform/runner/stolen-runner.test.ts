@@ -63,10 +63,10 @@ describe('a forged plan', () => {
     }),
   )
 
-  it.each(['generation', 'served'])('with a future `%s` does not affect later deploys', (field) =>
+  it.each(['generation', 'served', 'lastHostId'])('with a future `%s` does not affect later deploys', (field) =>
     withRunner(async (platform) => {
       await platform.deploy(PROGRAM)
-      await forge(platform, { [field]: 1_000_000 })
+      await forge(platform, { [field]: Number.MAX_SAFE_INTEGER })
       await platform.deploy(PROGRAM)
       expect(platform.plans.get(APP)).toMatchObject({ healthyRelease: 2 })
     }),

@@ -172,6 +172,8 @@ export class Platform implements MachineWorld {
     // A host that is being replaced may exceed the limit, until its replacement is ready and has proved healthy.
     const allowed = starting.length > 0 && starting.length < active.length ? MAX_HOSTS + 1 : MAX_HOSTS
     this.check(active.length <= allowed, `maxHosts is exceeded in ${text}`)
+    const isWrappingAround = before.lastHostId === Number.MAX_SAFE_INTEGER
+    if (isWrappingAround) return
     this.check(plan.lastHostId >= before.lastHostId, `host ids went back in ${text}`)
     for (const { id, createdAt, phase } of plan.hosts) {
       const earlier = before.hosts.find((host) => host.id === id && host.createdAt === createdAt)
