@@ -38,7 +38,10 @@ export class TrustedProxies {
   /** Returns the nearest hop that is not a trusted proxy, or null if there is no address at all. */
   clientAddress({ peer, forwardedFor }: Hops): string | null {
     let address = parseHop(peer ?? '')
-    if (forwardedFor === undefined) return address
+    if (forwardedFor === undefined) {
+      if (!this.#hasWarned && address === null) this.#warnOfNoAddress()
+      return address
+    }
     if (!this.#hasWarned && !this.includes(address) && !isLocal(forwardedFor)) this.#warn(address)
     // Each proxy appends the address of its own client. So walk backwards for as long as the author of an entry is
     // trusted.
@@ -48,6 +51,12 @@ export class TrustedProxies {
       address = previous
     }
     return address
+  }
+
+  #warnOfNoAddress(): void {
+    this.#hasWarned = true
+    const advice = "pass your server's second argument to api.fetch, or use a proxy that is listed in trustedProxies"
+    this.#logger.log('warn', `a request has no client address, so clientLimits.perAddress does not apply; ${advice}`)
   }
 
   #warn(peer: string | null): void {

@@ -14,6 +14,13 @@ it.each([
   expect(new TrustedProxies(['10.0.0.0/8', '::1'], silentLogger).clientAddress({ peer, forwardedFor })).toBe(address)
 })
 
+it('warns once that requests without an address escape its limits', () => {
+  const lines: string[] = []
+  const proxies = new TrustedProxies([], { log: (_, line) => void lines.push(line) })
+  for (let request = 0; request < 2; request++) proxies.clientAddress({ peer: undefined, forwardedFor: undefined })
+  expect(lines).toEqual([expect.stringContaining('perAddress does not apply')])
+})
+
 it('warns once of a proxy that is not listed', () => {
   const lines: string[] = []
   const proxies = new TrustedProxies([], { log: (_, line) => void lines.push(line) })
