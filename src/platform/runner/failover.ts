@@ -27,9 +27,10 @@ export function hostsForFailover(
   if (isCrowded) return 1
   // A runner on which the release has just crashed may be misconfigured.
   const suspects = plan.crashes.find((crash) => crash.release === release)?.runners ?? []
-  const candidates = [...runners].filter(([name, { freeMb, isDraining }]) => {
+  const candidates = [...runners].filter(([name, { freeMb, isDraining, isLate }]) => {
     const hasRoom = freeMb >= memoryMb && !hasStarvedApp(name) && !suspects.includes(name)
-    return !isDraining && (used.has(name) || hasRoom)
+    // A late runner is probably dead, and a host there would only hold up a rollout until it expires.
+    return !isDraining && (used.has(name) || (hasRoom && !isLate))
   })
   return candidates.length >= FAILOVER_HOSTS ? Math.min(FAILOVER_HOSTS, maxHosts) : 1
 }
