@@ -45,7 +45,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
-import { expectNoSurplus, validateArguments } from './schema.js'
+import { expectNoMisplacedOptions, validateArguments } from './schema.js'
 import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './send-gate.js'
 import { deadLetterRow, decideSettlement } from './settlement.js'
 import type { ListingChange } from './shard-summary.js'
@@ -390,7 +390,7 @@ export class EntityMachine {
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
       const argumentsMax = this.definition.argumentsMax.get(name)
       if (argumentsMax !== undefined && this.definition.category === 'entity')
-        expectNoSurplus(name, values, argumentsMax)
+        expectNoMisplacedOptions(name, values, argumentsMax)
       const run = (ctx: HandlerContext) => command(ctx, ...values)
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
       commit.outcome = reply === undefined ? {} : { reply }

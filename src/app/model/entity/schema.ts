@@ -67,9 +67,15 @@ export function argumentsMaxOf(command: (...args: never[]) => unknown): number {
   return isExact ? Math.max(0, command.length - 1) : Number.POSITIVE_INFINITY
 }
 
-/** Refuses what a command would ignore, such as an idempotency key that was passed as its last argument. */
-export function expectNoSurplus(name: string, args: readonly unknown[], argumentsMax: number): void {
-  if (args.findLastIndex((value) => value !== undefined) < argumentsMax) return
+const CALL_OPTIONS = ['idempotencyKey', 'timeout']
+
+/**
+ * Refuses the options of a call as an argument that the command would ignore. Any other surplus argument passes, because
+ * older callers and queued messages still send a parameter that a deploy has removed.
+ */
+export function expectNoMisplacedOptions(name: string, args: readonly unknown[], argumentsMax: number): void {
+  const hasOptions = (value: unknown) => CALL_OPTIONS.some((option) => Object.hasOwn(Object(value), option))
+  if (!args.slice(argumentsMax).some(hasOptions)) return
   const message = `it has ${args.length} arguments; expected at most ${argumentsMax}. Pass the options of a call to withOptions`
   throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
 }

@@ -144,7 +144,7 @@ describe('a command without schemas', () => {
   const call = (name: keyof typeof commands, ...args: unknown[]) =>
     Reflect.apply(testEntity(Till).call[name], null, args)
 
-  it.each(['arrow', 'method'] as const)('refuses an argument that its %s cannot see', (name) => {
+  it.each(['arrow', 'method'] as const)('refuses options that its %s cannot see', (name) => {
     expect(() => call(name, 5, { idempotencyKey: 'order-1' })).toThrow(/2 arguments; expected at most 1.*withOptions/)
   })
 
@@ -152,8 +152,8 @@ describe('a command without schemas', () => {
     expect(call(name, 5, { tip: 1 })).toEqual([5, { tip: 1 }])
   })
 
-  it('accepts a surplus undefined', () => {
-    expect(call('arrow', 5, undefined)).toBe(5)
+  it.each([undefined, 'EUR', { tip: 1 }])('accepts %j for a parameter that a deploy has removed', (surplus) => {
+    expect(call('arrow', 5, surplus)).toBe(5)
   })
 })
 
