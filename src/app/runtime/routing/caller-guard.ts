@@ -50,6 +50,16 @@ export class CallerGuard {
     this.#limits = limits
   }
 
+  /** Whether the peer's permissions are known at present, even if it has none. */
+  canAuthorize(): boolean {
+    try {
+      this.#principal.identity.permissions()
+      return true
+    } catch (error) {
+      return (error as HoldfastError).code !== 'UNAVAILABLE'
+    }
+  }
+
   /** Throws if the envelope must close the connection: the credentials are invalid, or a non-host acts as a host. */
   check(envelope: ReceivedEnvelope): void {
     const [name] = envelope

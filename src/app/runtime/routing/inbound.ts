@@ -12,6 +12,7 @@ import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/por
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
 import type { ReceivedEnvelope } from './frame-validation.js'
+import { PermissionWait } from './permission-wait.js'
 import type { SilenceReport } from './pinger.js'
 import { refusalOf } from './protocol-version.js'
 import type { LocalHost, Router } from './router.js'
@@ -48,8 +49,11 @@ export class InboundConnections {
 
   accept(connection: HostConnection, principal?: Principal): HostConnectionEvents {
     const guard = principal && new CallerGuard(principal, this.#router.directory, this.#ports.limits)
+    const wait = guard && new PermissionWait(this.#ports.clock, () => guard.canAuthorize())
     const channel: Channel = new Channel(this.#ports, connection, {
-      onEnvelope: (envelope) => this.#onEnvelope(channel, envelope, guard),
+      onEnvelope: (received) => {
+        for (const envelope of wait?.take(received) ?? [received]) this.#onEnvelope(channel, envelope, guard)
+      },
       onProtocolError: guard && ((error) => guard.onProtocolError(error)),
       onClose: () => {
         this.#channels.delete(channel)
