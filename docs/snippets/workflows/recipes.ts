@@ -17,12 +17,17 @@ export const claim = workflow('claim', async (ctx, id: string) => {
   return verdict
 })
 
-export const subscription = workflow('subscription', async (ctx, customer: string) => {
+const PERIOD_MS = 30 * 86_400_000
+
+export const subscription = workflow('subscription', async (ctx, input: { customer: string; due: Date }) => {
+  let { customer, due } = input
   while (!ctx.shouldContinueAsNew) {
-    await ctx.step('bill', { subject: customer }, (step) => api.post(`bill ${customer}`, step))
-    if (await ctx.waitForSignal('unsubscribe', { timeout: '30d' })) return
+    if (await ctx.waitForSignal('unsubscribe', { timeout: due })) return
+    const subject = `${customer} ${due.toISOString()}`
+    await ctx.step('bill', { subject }, (step) => api.post(`bill ${customer}`, step))
+    due = new Date(due.getTime() + PERIOD_MS)
   }
-  return ctx.continueAsNew(customer)
+  return ctx.continueAsNew({ customer, due })
 })
 
 export const auction = workflow('auction', async (ctx, firstEnd: Date) => {

@@ -97,14 +97,16 @@ describe('past its first round,', () => {
     withRecipes(async (world) => {
       const { app, cluster, requests } = world
       const months = ROUND_STEPS / 2 + 50
-      const run = await app.start(recipes.subscription, 'ann')
+      const run = await app.start(recipes.subscription, {
+        customer: 'ann',
+        due: new Date(cluster.clock.now() + 86_400_000),
+      })
       // A signal with `false` ends a month as its timeout does, and saves the simulation two centuries.
       await sendBusily(months, () => untilAccepted(world, () => run.signal('unsubscribe', false)), 50)
       await cluster.clock.sleep('1m')
-      await cluster.skip('31d')
       await run.signal('unsubscribe')
       await run.result(WAIT)
-      expect([await roundOf(run), requests.length]).toEqual([1, months + 2])
+      expect([await roundOf(run), requests.length]).toEqual([1, months])
     }))
 
   it('importPages saves every row', () => {

@@ -7,12 +7,22 @@ const pattern = onSharedCluster()
 
 pattern('sleep-for-days: a monthly loop ends on a signal', async ({ cluster, app, host, crash, requests }) => {
   await host(subscription)
-  const run = await app.start(subscription, 'ann')
+  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.now()) })
   await cluster.skip('31d')
   await crash()
   await run.signal('unsubscribe')
   await run.result()
   expect(requests).toEqual(['bill ann', 'bill ann'])
+})
+
+pattern('sleep-for-days: a late charge does not postpone the next', async ({ cluster, app, host, requests }) => {
+  await host(subscription)
+  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.now()) })
+  await cluster.skip('40d')
+  await cluster.skip('21d')
+  await run.signal('unsubscribe')
+  await run.result()
+  expect(requests).toHaveLength(3)
 })
 
 pattern('timer-examples: slow work sends a notice, and goes on', async ({ app, host, requests, seconds }) => {
