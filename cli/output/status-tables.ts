@@ -61,7 +61,7 @@ function awaitsSnapshot({ states }: ClusterStatus['ranges'][number], node: numbe
 }
 
 const NO_MAJORITY =
-  '\nA range has no majority: start the nodes that are down. If their data is permanently lost, see `holdfast recovery --help`.'
+  '\nA range has no majority among the nodes that answered within 2 s. Check again from another machine, and start those that are down.\nOnly if their data is permanently lost, see `holdfast recovery --help`.'
 
 function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][number]): boolean {
   const voters = members.filter(({ role }) => role !== 'learner')

@@ -115,9 +115,11 @@ export function withGrant({ users, roles }: Policy, user: User, granted: readonl
   const holders = users.filter((each) => each.roles.includes(name)).map((each) => each.name)
   if (role !== undefined && holders.join() !== name) {
     const problem = `the role ${name} is assigned to ${holders.join(', ') || 'nobody'}, and not to ${name} alone`
+    const reuse =
+      holders.length === 0 ? '. If that user was deleted, choose another name, or its certificates work again' : ''
     throw new HoldfastError(
       'FAILED_PRECONDITION',
-      `${problem}; use \`holdfast role put\` and \`holdfast user put\` instead`,
+      `${problem}; use \`holdfast role put\` and \`holdfast user put\` instead${reuse}`,
     )
   }
   const permissions = [...new Set([...(role?.permissions ?? []), ...granted])]

@@ -37,6 +37,6 @@ export function noWorkerMessage({ spec }: ActionNode): string {
   if (isWorkflowFunction)
     return `no host has the ${taskLabel(spec.target)}; the run continues once a host lists this version of it`
   if (spec.type !== 'task')
-    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
+    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, reachable and not suspended. The run's history has the reason`
   return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`
 }
