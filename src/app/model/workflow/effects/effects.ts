@@ -6,6 +6,7 @@
  * wake up. A run has one entity timer, 'due', which is set to the earliest of its deadlines.
  */
 
+import { DURATION_MS_MAX } from '../../../../common/base/duration.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { indexOf } from '../state/node-index.js'
 import { hasOutcome, hasResult, isFinished, isFunctionRun, type RunEntityState, type RunState } from '../state/run.js'
@@ -40,8 +41,9 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, timerDueMs = n
   // A timer that is due at once causes the next commit, which sends what did not fit into this one.
   const dueMs = hasMessagesLeft || hasReportLeft ? ctx.nowMs : nextDueMs(ctx)
   if (dueMs === timerDueMs) return result
+  // A date may be further away than a timer can be. The timer is then set again when it fires.
   if (dueMs === null) ctx.cancelTimer('due')
-  else ctx.setTimer('due', dueMs - ctx.nowMs)
+  else ctx.setTimer('due', Math.min(dueMs - ctx.nowMs, DURATION_MS_MAX))
   return result
 }
 

@@ -25,6 +25,14 @@ pattern('sleep-for-days: a late charge does not postpone the next', async ({ clu
   expect(requests).toHaveLength(3)
 })
 
+pattern('timer-examples: a deadline may be centuries away', async ({ cluster, app, host }) => {
+  await host(auction)
+  const run = await app.start(auction, new Date('9999-12-31'))
+  await cluster.clock.sleep('20s')
+  await run.signal('move', new Date(cluster.clock.now()))
+  expect(await run.result()).toBe('close')
+})
+
 pattern('timer-examples: slow work sends a notice, and goes on', async ({ app, host, requests, seconds }) => {
   await host(packing)
   await app.invoke(packing)
