@@ -139,7 +139,8 @@ describe.sequential('a deployed app', () => {
     await new Promise((resolve) => room.live.watch('ticks', (ticks) => Number(ticks) >= 5 && resolve(ticks)))
     client.close()
     await expect.poll(status, { ...LONG, interval: 200 }).toMatch(/State: +asleep/)
-    expect((await cli('entity get room/a --app shop')).out).toContain('ann has left')
+    const result = await cli('entity get room/a --app shop --timeout 1m')
+    expect(result.out, result.err).toContain('ann has left')
   })
 
   it('wakes for a socket', async () => {
