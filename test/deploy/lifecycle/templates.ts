@@ -29,7 +29,7 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, 
       await page.click('#send')
       await page.getByText('must approve refund(1042)').waitFor()
       const user = await page.textContent('#status')
-      const { runId: RUN } = await jsonAt(page, `/conversation/${user}/chat`)
+      const { runId: RUN } = await jsonAt(page, `/conversation/${encodeURIComponent(user!)}/chat`)
       const steps = (CALL: string) => new Section('examples/agent/README.md', 'Things to try', { RUN: RUN!, CALL })
       const { id } = JSON.parse(await operator.run(`${steps('').command('workflow query')} --json`))
       const approve = async (path: string) => (await fetch(path, { method: 'POST', body: 'true' })).status
