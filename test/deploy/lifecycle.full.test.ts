@@ -446,9 +446,8 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       expect((await operator.run('holdfast user list')).split(/\s+/)).toEqual(expect.arrayContaining(apps))
     })
 
-    it.each(Object.entries(OTHER_TEMPLATES))('%s works in Chromium', async (app, { needsGrant, expectToWork }) => {
+    it.each(Object.entries(OTHER_TEMPLATES))('%s works in Chromium', async (app, { expectToWork }) => {
       await machine.createProject(app, '--omit=dev')
-      if (needsGrant) await grantAsAdvised(app)
       expect(await operator.run(deployCommand(app))).not.toContain('warning')
       await expectToWork(await openPage(app), operator)
     })

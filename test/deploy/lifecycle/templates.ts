@@ -5,8 +5,6 @@ import { Section } from './guides.js'
 import type { Terminal } from './terminal.js'
 
 interface TemplateVisit {
-  /** Whether the app uses keys that the Compose file does not grant. */
-  readonly needsGrant: boolean
   readonly expectToWork: (page: Page, operator: Terminal) => Promise<void>
 }
 
@@ -17,14 +15,12 @@ const jsonAt = (page: Page, path: string) =>
 /** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `auction`. */
 export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, TemplateVisit> = {
   minimal: {
-    needsGrant: false,
     async expectToWork(page) {
       await page.click('#add')
       await expect.poll(() => page.textContent('#count')).toBe('1')
     },
   },
   agent: {
-    needsGrant: false,
     async expectToWork(page, operator) {
       await page.click('#send')
       await page.getByText('must approve refund(1042)').waitFor()
@@ -41,7 +37,6 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, 
     },
   },
   arena: {
-    needsGrant: true,
     async expectToWork(page) {
       expect(await statusOf(page, '/lobby/main/hall')).toBe(401)
       await page.fill('#name', 'ann')
