@@ -9,7 +9,7 @@ interface Stages<T> {
   readonly parsed: T
 }
 
-/** A field of an array's item. Its path, such as `box.grams`, has no positions. */
+/** A field of an array's item. Its path, such as `box.grams`, leaves out array indexes. */
 interface Field {
   readonly path: string
   readonly value: unknown
