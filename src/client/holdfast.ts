@@ -1,5 +1,4 @@
 import { expectArgument, expectNoExtraArguments, expectOptions } from '../common/base/arguments.js'
-import { BoundedSet } from '../common/base/bounded.js'
 import { brandInternalClass } from '../common/base/brand.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -64,7 +63,6 @@ import type {
   WatchOptions,
 } from './types.js'
 
-const OPENED_BUCKETS_MAX = 1_000
 /** Implements `db.cluster`. Its methods are documented at `ClusterApi`. */
 class ClusterClient implements ClusterApi {
   readonly #core: ClientCore
@@ -195,7 +193,6 @@ export class HoldfastClient implements Holdfast {
   readonly #authPort: AuthPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
-  readonly #openedBuckets = new BoundedSet<string>(OPENED_BUCKETS_MAX)
 
   /** `codec`: the default for calls without one. */
   constructor(core: ClientCore, codec: Codec, authPort: AuthPort | null = null) {
@@ -294,10 +291,8 @@ export class HoldfastClient implements Holdfast {
     checkOptions('deleteRange', options)
     const { timeout, signal, ...span } = options
     const deleted = await deleteRange(this.#core, span, { timeout, signal })
-    if (deleted === 0 && Array.isArray(span.prefix)) {
-      const call = { ...(timeout !== undefined && { timeout }), ...(signal && { signal }) }
-      await expectNoBucketValues(this, this.#openedBuckets, span.prefix, call)
-    }
+    if (deleted === 0)
+      await expectNoBucketValues({ core: this.#core, authPort: this.#authPort }, span, { timeout, signal })
     return { deleted }
   }
 
@@ -327,7 +322,6 @@ export class HoldfastClient implements Holdfast {
   bucket(prefix: readonly TupleElement[], ...extra: unknown[]): Bucket {
     expectNoExtraArguments('db.bucket', extra, 'it takes one prefix, and its methods take the options')
     const layout = new BucketLayout(prefix)
-    this.#openedBuckets.add(layout.name)
     return new BucketClient({ db: this, core: this.#core, layout, settings: BUCKET_SETTINGS }, this.#codec)
   }
 
@@ -384,7 +378,7 @@ export class HoldfastClient implements Holdfast {
     expectOutsideTransaction('db.transaction', 'pass tx on instead')
     checkOptions('transaction', options)
     expectArgument('maxAttempts', options.maxAttempts, 'a positive integer or undefined')
-    return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
+    return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec, authPort: this.#authPort }).run()
   }
 
   async lock(key: KeyInput, options: LockOptions = {}): Promise<Lock> {

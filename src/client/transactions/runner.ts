@@ -5,6 +5,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import { reserveForMsOf } from '../../common/protocol/release.js'
 import type { Priority } from '../../common/protocol/transactions.js'
+import type { AuthPort } from '../auth.js'
 import type { ClientCore } from '../core.js'
 import { ConflictError, cancelled } from '../errors.js'
 import { TransactionAttempt } from './attempt.js'
@@ -20,13 +21,14 @@ const SLOW_ATTEMPT_FRACTION = 0.9
 const AMPLE_MS_MIN = 1_800
 const OWN_WRITE_HINT = 'let the callback write this key only through tx'
 
+type RunnerOptions = TransactionOptions & { readonly codec: Codec; readonly authPort: AuthPort | null }
 type Outcome<T> = { readonly value: T } | { readonly conflict: HoldfastError }
 
 /** Implements one call of `Holdfast.transaction`: makes attempts until one commits, or time or attempts run out. */
 export class TransactionRunner<T> {
   readonly #core: ClientCore
   readonly #callback: (tx: Transaction) => T | Promise<T>
-  readonly #options: TransactionOptions & { readonly codec: Codec }
+  readonly #options: RunnerOptions
   readonly #timeoutMs: number
   readonly #deadlineAtMs: number
   readonly #reserveForMs: number
@@ -36,11 +38,7 @@ export class TransactionRunner<T> {
   #ticket: Ticket | null = null
   #hasOutlastedReservation = false
 
-  constructor(
-    core: ClientCore,
-    callback: (tx: Transaction) => T | Promise<T>,
-    options: TransactionOptions & { readonly codec: Codec },
-  ) {
+  constructor(core: ClientCore, callback: (tx: Transaction) => T | Promise<T>, options: RunnerOptions) {
     this.#core = core
     this.#callback = callback
     this.#options = options
@@ -112,7 +110,7 @@ export class TransactionRunner<T> {
   }
 
   async #attempt(priority: Priority): Promise<Outcome<T>> {
-    const { codec, signal } = this.#options
+    const { authPort, codec, signal } = this.#options
     // Writes that this client has made since then may be waiting for the reservations, so the attempt must not follow them.
     const orderedAfter = reservesReads(priority) ? this.#serialAtStart : undefined
     const callOptions = () => {
@@ -122,6 +120,7 @@ export class TransactionRunner<T> {
     }
     const tx = new TransactionAttempt({
       core: this.#core,
+      authPort,
       codec,
       priority,
       reserveForMs: this.#reserveForMs,

@@ -1,14 +1,36 @@
-import { expect, it } from 'vitest'
-import type { BucketKey } from '../../../src/client/index.js'
+import { describe, expect, it } from 'vitest'
+import type { BucketKey, Holdfast } from '../../../src/client/index.js'
 import { simulated } from '../../adapters/fixtures.js'
 
-it.each<[BucketKey]>([[['ann', 'passport.jpg']], ['ann/passport.jpg']])(
-  "deleteRange refuses a prefix that is meant for a bucket's value %j, which it would leave behind",
-  simulated(async ({ db }, key: BucketKey) => {
-    await db.bucket(['files']).put(key, 'scan')
-    await expect(db.deleteRange({ prefix: ['files', 'ann'] })).rejects.toThrow("the bucket's scan and delete")
-  }),
-)
+type Prefix = Parameters<Holdfast['bucket']>[0]
+
+describe.each<[string, (db: Holdfast, prefix: Prefix) => Promise<unknown>]>([
+  ['db.deleteRange', (db, prefix) => db.deleteRange({ prefix })],
+  ['tx.deleteRange', (db, prefix) => db.transaction((tx) => tx.deleteRange({ prefix }))],
+])('%s', (_, deletePrefix) => {
+  it.each<[Prefix, BucketKey]>([
+    [['files'], ['ann', 'passport.jpg']],
+    [['files'], 'ann/passport.jpg'],
+    [
+      ['acme', 'files'],
+      ['ann', 'passport.jpg'],
+    ],
+    [[['files']], ['ann', 'passport.jpg']],
+  ])(
+    'refuses a prefix that is meant for the bucket %j, whose value %j it would leave behind',
+    simulated(async ({ db }, bucket: Prefix, key: BucketKey) => {
+      await db.bucket(bucket).put(key, 'scan')
+      await expect(deletePrefix(db, [...bucket, 'ann'])).rejects.toThrow("the bucket's scan and delete")
+    }),
+  )
+
+  it(
+    "accepts a prefix that is too long for a bucket's key",
+    simulated(async ({ db }) => {
+      await expect(deletePrefix(db, ['files', 'a'.repeat(4_080)])).resolves.toBeDefined()
+    }),
+  )
+})
 
 it.each<[string, string[], boolean]>([
   ['that of a whole bucket', ['files'], false],
