@@ -1,6 +1,7 @@
 /** Follows a change of the spec until it has taken effect, so that a command reports only what is true. */
 
 import { hostLabel } from '../../app/model/entity/host-name.js'
+import type { IndexStatus } from '../../app/model/index-types.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
 import { describeBuild, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
@@ -69,15 +70,13 @@ export async function waitForRollout(
   throw new HoldfastError('UNAVAILABLE', `the change to ${app} is stored, but ${problem}. ${advice}`)
 }
 
-/** Waits briefly for the release's indexes, and returns a warning for each that cannot be read yet. */
+/** Waits briefly for the release's indexes, and returns a warning for each that is not up to date yet. */
 async function waitForIndexes(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const { entityTypes, indexes } = await readRegistry(db, app)
   const readWarnings = async (type: string) => {
     const statuses = await readIndexStatuses(db, { app, type, shards: entityTypes.get(type)!.shards })
-    return statuses
-      .filter(({ isCurrent, state }) => isCurrent && state !== 'ready')
-      .map((status) => `reads of the index ${status.name} of ${type} fail until it is built: ${describeBuild(status)}`)
+    return statuses.flatMap((status) => indexWarning(type, status) ?? [])
   }
   let warnings: string[] = []
   await poll({ ...context, timeoutMs: INDEX_WAIT_MS }, async () => {
@@ -85,6 +84,15 @@ async function waitForIndexes(context: DeployContext): Promise<string[]> {
     return warnings.length === 0 ? true : undefined
   })
   return warnings
+}
+
+function indexWarning(type: string, status: IndexStatus): string | null {
+  if (!status.isCurrent) return null
+  const index = `the index ${status.name} of ${type}`
+  if (status.state !== 'ready') return `reads of ${index} fail until it is built: ${describeBuild(status)}`
+  if (!status.isRefreshing) return null
+  const problem = `${index} is still being compared with the migrated states, and has the earlier values meanwhile`
+  return `${problem}; if this release changes an indexed field of some entities, rebuild it in the console`
 }
 
 /** A change of the environment goes on after its release was rolled back, because the rollback keeps the environment. */

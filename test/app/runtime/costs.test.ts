@@ -81,7 +81,8 @@ const CALLS: [name: string, before: Action[], call: Action][] = [
   ['A command with an idempotency key', [add], addWithKey],
   ['A command that creates its entity', [add], (host) => host.entity(Cart, 'bob').add('pen')],
   ['A query', [add, count], count],
-  ['A page of a list', [indexReady, raise], page],
+  ['A page of a list', [indexReady, page, raise], page],
+  ["A host's first page of an entity type", [indexReady, raise], page],
   ['A run of three steps, until its result', [run], run],
 ]
 

@@ -56,7 +56,8 @@ export class IndexService {
     const { directory } = this.#host.router
     // `page` and `count` can use the cached list of indexes: they verify in the store that the index is complete at the
     // version that they read. The other actions need the latest list.
-    if (action !== 'page' && action !== 'count') await directory.refresh()
+    if (action === 'page' || action === 'count') await this.#host.refreshWaits.wait(type)
+    else await directory.refresh()
     const stored = await resolveIndex(directory, type, request)
     const query = decodeArguments(args)[0] as AnyQuery
     switch (action) {

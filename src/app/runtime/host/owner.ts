@@ -29,6 +29,7 @@ import type { Worker } from '../worker/worker.js'
 import { IndexRegistrar } from './index-registrar.js'
 import { IndexService } from './index-service.js'
 import { ListService } from './lists/list-service.js'
+import { RefreshWaits } from './refresh-waits.js'
 
 /** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
 const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
@@ -86,6 +87,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly buildPacer: BuildPacer
   readonly indexRegistrar: IndexRegistrar = new IndexRegistrar(this)
   readonly indexService: IndexService = new IndexService(this, this.indexRegistrar)
+  readonly refreshWaits: RefreshWaits = new RefreshWaits(this)
   requestsServed = 0
   readonly #slots = new Map<string, readonly ShardSlot[]>()
   readonly #lists: ListService

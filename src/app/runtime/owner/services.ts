@@ -48,6 +48,8 @@ export interface HostServices {
   readonly slice: TimeSlice
   readonly blockingHandlers: BlockingHandlers
   readonly cpuQuotas: CpuQuotas
+  /** Every read of an index awaits this first, so that it does not get the entries from before a migration. */
+  readonly refreshWaits: { wait(type: string): Promise<void> }
   readonly memory: {
     readonly feeds: FeedBudget
     /** Accounts for more entities or state bytes in memory. Above the limits, idle entities are evicted. */

@@ -29,6 +29,14 @@ function repriced(factor: number) {
 
 const FailsForA1 = auction({ version: 2, migrations: { 1: (old: State) => (old.price === 1 ? JSON.parse('{') : old) } })
 
+const RepricesA9 = auction({
+  version: 2,
+  migrations: { 1: (old: State) => (old.price === 9 ? { ...old, price: 9_000 } : old) },
+})
+
+/** Small pages make a refresh outlast many reads. */
+const SMALL_PAGES = { indexBuildPageEntities: 2 }
+
 async function deploy({ host, cluster }: Site, release: typeof Auction): Promise<void> {
   await host.close()
   await host.restart({ entities: [release] })
@@ -133,14 +141,38 @@ describe('across releases', () => {
       await app.index(Auction, 'byPrice').ready()
       await openAuctions(app, 80, 1)
       await host.close()
-      // Small pages make the refresh outlast many reads.
-      const next = await cluster.host({ name: APP, entities: [repriced(1_000)], limits: { indexBuildPageEntities: 2 } })
+      const next = await cluster.host({ name: APP, entities: [repriced(1_000)], limits: SMALL_PAGES })
       const counts = new Set<number>()
       while (!counts.has(80)) {
         counts.add(await next.index(Auction, 'byPrice').count({ start: [1_000] }))
         await cluster.clock.sleep(1)
       }
-      expect([...counts].filter((count) => count > 0)).toEqual([80])
+      expect([...counts]).toEqual([80])
+    }))
+
+  it.each<[string, (typeof Auction)[], number]>([
+    ['a migration', [repriced(1_000)], 40],
+    ['a migration of one entity', [RepricesA9], 1],
+    ['a corrected migration', [repriced(1), repriced(1_000)], 40],
+    ['a rollback', [repriced(1_000), Auction], 0],
+  ])('the first read after %s has the new values', (_, releases, expected) =>
+    withSite(Auction, async (site) => {
+      await site.app.index(Auction, 'byPrice').ready()
+      await openAuctions(site.app, 40, 1)
+      for (const release of releases.slice(0, -1)) await deploy(site, release)
+      await site.host.close()
+      const next = await site.cluster.host({ name: APP, entities: releases.slice(-1), limits: SMALL_PAGES })
+      expect(await next.index(Auction, 'byPrice').count({ start: [1_000] })).toBe(expected)
+    }),
+  )
+
+  it('a long refresh does not keep an index from being read', () =>
+    withSite(Auction, async ({ app, cluster }) => {
+      await app.index(Auction, 'byPrice').ready()
+      await openAuctions(app, 1_000)
+      const next = await cluster.host({ name: APP, entities: [repriced(1)], limits: { indexBuildPageEntities: 1 } })
+      expect(await next.index(Auction, 'byPrice').count()).toBe(1_000)
+      expect(await next.index(Auction, 'byPrice').status()).toMatchObject({ isRefreshing: true })
     }))
 
   it('a migration that changes no entry causes no rebuild', () =>

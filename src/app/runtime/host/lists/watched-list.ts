@@ -165,6 +165,7 @@ export class WatchedList {
     const { ports, router } = this.#host
     const { type, view: name, args } = this.#request
     const [signature, query] = decodeArguments(args) as [string, AnyQuery]
+    await this.#host.refreshWaits.wait(type)
     const stored = await resolveIndex(router.directory, type, { name, signature })
     if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the list is no longer watched')
     if (stored.index.id !== this.index?.index.id) this.#dropReader()

@@ -1,0 +1,57 @@
+import { isRefreshing } from '../../model/entity/indexes/progress.js'
+import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
+import type { HostServices } from '../owner/services.js'
+import type { LocalHost } from '../routing/router.js'
+import { readShardRecords } from '../storage/inspect/lists.js'
+
+const WAIT_MS_MAX = 2_000
+const POLL_INTERVAL_MS = 100
+
+/**
+ * Holds back a new host's first reads of a type's indexes, whose entries may be from before one of its migrations.
+ *
+ * Meanwhile the shards *refresh* them: they load each entity, and make an index unreadable if an entry has changed. The
+ * wait is bounded, because most migrations change no entry, and must not take a large type's lists down (decision 0260).
+ */
+export class RefreshWaits {
+  readonly #host: HostServices & LocalHost
+  readonly #waitsByType = new Map<string, Promise<void>>()
+
+  constructor(host: HostServices & LocalHost) {
+    this.#host = host
+  }
+
+  wait(type: string): Promise<void> {
+    const known = this.#waitsByType.get(type)
+    if (known !== undefined) return known
+    if (!this.#host.definitions.has(type)) return Promise.resolve()
+    const wait = this.#poll(type)
+    this.#waitsByType.set(type, wait)
+    wait.catch(() => this.#waitsByType.delete(type))
+    return wait
+  }
+
+  async #poll(type: string): Promise<void> {
+    const { clock } = this.#host.ports
+    const untilMs = clock.monotonicMs() + WAIT_MS_MAX
+    while (clock.monotonicMs() < untilMs && (await this.#isRefreshing(type)))
+      await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
+  }
+
+  async #isRefreshing(type: string): Promise<boolean> {
+    const { definitions, ports, router } = this.#host
+    const { app, hosts, indexes } = router.directory
+    const catalog = indexes.get(type)
+    if (catalog === undefined) return false
+    const definition = definitions.get(type)!
+    const code = indexingCodeOf(this.#host, definition)
+    const records = await readShardRecords(ports.db, { app, type, shards: definition.shards })
+    return records.some((record) => {
+      if (record?.indexes === undefined) return false
+      // Each self-managed host counts as a release, but the shards of one that is still running get no refresh.
+      const { release } = record.indexes.code
+      const isOfLiveHost = typeof release === 'string' && hosts.has(release)
+      return isRefreshing(record.indexes, catalog, isOfLiveHost ? { ...code, release } : code)
+    })
+  }
+}
