@@ -38,7 +38,7 @@ export class TableLayout {
   readonly indexes: readonly DefinedIndex[]
   readonly prefix: Tuple
   readonly descriptorKey: Tuple
-  readonly #schema: Schema | undefined
+  readonly schema: Schema | undefined
 
   constructor(name: string, definition: AnyDefinition) {
     expectIdentifier('the name of the table', name)
@@ -59,11 +59,7 @@ export class TableLayout {
     })
     this.prefix = [TABLE_KEY_TAG, name]
     this.descriptorKey = [...this.prefix, 'schema']
-    this.#schema = schema
-  }
-
-  get hasSchema(): boolean {
-    return this.#schema !== undefined
+    this.schema = schema
   }
 
   rowKey(key: Tuple): Tuple {
@@ -78,7 +74,7 @@ export class TableLayout {
   parse(row: unknown): AnyRow {
     const what = `a row of table ${this.name}`
     expectNoPromise(what, row)
-    const result = this.#schema?.['~standard'].validate(row) ?? { value: row }
+    const result = this.schema?.['~standard'].validate(row) ?? { value: row }
     expectNoPromise(`the result of the schema of table ${this.name}`, result)
     const parsed = parsedValue(what, result as StandardResult)
     expectArgument(what, parsed, 'an object')

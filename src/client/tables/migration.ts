@@ -39,7 +39,7 @@ export class Migration {
     const { db, layout } = this.#deps
     const drop = this.#namesToDrop()
     const stored = await this.#readOrCreate()
-    if (layout.hasSchema) await this.#expectRowsFitSchema()
+    if (layout.schema !== undefined) await this.#expectRowsFitSchema()
     const unwanted = stored.indexes.filter(({ name }) => drop.includes(name))
     const kept = layout.indexes.filter(({ name }) => !unwanted.some((index) => index.name === name))
     const states = kept.map((index) => layout.findIndex(stored, index)?.state)

@@ -1,28 +1,38 @@
 /** Finds the two ways in which a schema that suits new rows can be wrong for stored ones. */
 import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../common/base/errors.js'
-import { ValidationError } from '../../common/base/schema.js'
+import { type Schema, ValidationError } from '../../common/base/schema.js'
+import { mayTransform, partsOf } from '../../common/base/schema-parts.js'
 import { formatRowKey } from './errors.js'
 import type { AnyRow, TableLayout } from './layout.js'
 
 type Path = readonly (string | number)[]
+
+/** A schema that stamps the time differs from its own output only if the clock ticks between the two parses. */
+const COMPARISONS_MAX = 5
 
 /**
  * An update parses a row that has been parsed before. A transform from euros to cents would multiply the price each time.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the schema changes its own output.
  */
-export function expectRepeatable(layout: TableLayout, parsed: AnyRow): void {
-  const again = tryParse(layout, parsed)
-  // A schema that refuses its own output cannot transform it twice.
-  if (again instanceof ValidationError) return
-  const field = Object.keys(parsed).find((name) => !isDeepStrictEqual(parsed[name], again[name]))
+export function expectRepeatable(layout: TableLayout, { changed, parsed }: { changed: unknown; parsed: AnyRow }): void {
+  let field = fieldChangedAgain(layout, parsed)
+  for (let count = 1; field !== undefined && count < COMPARISONS_MAX; count++)
+    field = fieldChangedAgain(layout, layout.parse(changed))
   if (field === undefined) return
   const problem = `the schema of table ${layout.name} would change the field ${field} again with every update`
   throw new HoldfastError(
     'INVALID_ARGUMENT',
     `${problem}; remove its transform, and convert the value before you write it`,
   )
+}
+
+function fieldChangedAgain(layout: TableLayout, parsed: AnyRow): string | undefined {
+  const again = tryParse(layout, parsed)
+  // A schema that refuses its own output cannot transform it twice.
+  if (again === null || again instanceof ValidationError) return undefined
+  return Object.keys(parsed).find((name) => !isDeepStrictEqual(parsed[name], again[name]))
 }
 
 /**
@@ -32,7 +42,11 @@ export function expectRepeatable(layout: TableLayout, parsed: AnyRow): void {
  */
 export function expectNoMissingField(layout: TableLayout, row: AnyRow): void {
   const parsed = tryParse(layout, row)
-  const paths = parsed instanceof ValidationError ? parsed.issues.map(({ path }) => path) : [...definedPaths(parsed)]
+  if (parsed === null) return
+  const paths =
+    parsed instanceof ValidationError
+      ? parsed.issues.map(({ path }) => path).filter((path) => !mayRemove(layout.schema!, row, path))
+      : [...definedPaths(parsed)]
   const missing = paths.find((path) => valueAt(row, path) === undefined)
   if (missing === undefined) return
   const problem = `the row ${formatRowKey(layout.keyOf(row))} of table ${layout.name} lacks the field ${missing.join('.')}`
@@ -40,12 +54,23 @@ export function expectNoMissingField(layout: TableLayout, row: AnyRow): void {
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
-function tryParse(layout: TableLayout, row: AnyRow): AnyRow | ValidationError {
+/** Whether a transform may have removed the field at `path` from a stored value, as one that renames it does. */
+function mayRemove(schema: Schema, stored: unknown, path: Path): boolean {
+  const parts = partsOf(schema)
+  if (parts.kind === 'opaque') return mayTransform(schema)
+  if (parts.kind === 'wrapper') return mayRemove(parts.inner, stored, path)
+  const [name, ...rest] = path
+  if (name === undefined || !Object.hasOwn(Object(stored), name)) return false
+  const inner = parts.kind === 'array' ? parts.item : parts.fields[name]
+  return inner !== undefined && mayRemove(inner, Object(stored)[name], rest)
+}
+
+/** Returns null if the schema throws, as a transform may when it gets its own output. */
+function tryParse(layout: TableLayout, row: AnyRow): AnyRow | ValidationError | null {
   try {
     return layout.parse(row)
   } catch (error) {
-    if (error instanceof ValidationError) return error
-    throw error
+    return error instanceof ValidationError ? error : null
   }
 }
 

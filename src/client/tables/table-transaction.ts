@@ -73,7 +73,7 @@ export class TableTransaction implements TableState {
         const changed = change(copyOf(before))
         if (changed === undefined) throw invalidArgument("the result of update's callback", changed, 'the new row')
         const parsed = this.#layout.parse(changed)
-        expectRepeatable(this.#layout, parsed)
+        expectRepeatable(this.#layout, { changed, parsed })
         const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
         if (!isSameTuple(this.#layout.keyOf(after), key)) {
           const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`

@@ -41,21 +41,31 @@ function mergeFields({ stored, changed, parsed }: Stages<Fields>): Fields {
 }
 
 /**
- * Items have no identity, and may have moved. So a stripped field counts as left alone if any stored item has its value.
+ * Items have no identity, and may have moved. So a stripped field counts as left alone if a stored item has its value.
+ * But if more items have it than before, one of them may be a client's input, so only unchanged items keep it.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if such a field cannot be put back.
  */
 function mergeItems({ stored, changed, parsed }: Stages<readonly unknown[]>): readonly unknown[] {
   if (isDeepStrictEqual(changed, parsed)) return parsed
-  const storedFields = new Set([...fieldsIn(stored)].map(textOf))
+  const storedCounts = countFields(stored)
+  const changedCounts = countFields(changed)
   const knownPaths = new Set([...fieldsIn(parsed)].map(({ path }) => path))
-  const isStored = (field: Field) => storedFields.has(textOf(field))
+  const isStored = (field: Field) => storedCounts.has(textOf(field))
+  const isLeftAlone = (field: Field) => {
+    const text = textOf(field)
+    return changedCounts.get(text)! <= (storedCounts.get(text) ?? 0)
+  }
+  const storedItems = new Set(stored.map(textOf))
   return parsed.map((item, at) => {
     // Nothing less than the whole item will do, because the schema may have reordered the array.
-    if (strippedFields(changed[at], item)?.every(isStored)) return changed[at]
+    const stripped = strippedFields(changed[at], item)
+    if (stripped !== null && (stripped.every(isLeftAlone) || storedItems.has(textOf(changed[at])))) return changed[at]
     const lost = [...fieldsIn(changed[at])].find((field) => !knownPaths.has(field.path) && isStored(field))
     if (lost === undefined) return item
-    const problem = `the update would lose the stored field ${lost.path} of an item, because the schema does not know that field, and also changes the item`
+    // The schema has dropped other items, and has left this one whole.
+    if (parsed.length < changed.length && changed.some((each) => isDeepStrictEqual(each, item))) return item
+    const problem = `the update would lose the stored field ${lost.path} of an item, because the schema does not know that field, and the item is new or the schema changes it`
     const advice = 'add the field to the schema, or leave it out of the item to delete it'
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   })
@@ -78,6 +88,15 @@ function strippedFields(whole: unknown, part: unknown, path = ''): Field[] | nul
   return lists.every((list) => list !== null) ? lists.flat() : null
 }
 
+function countFields(items: readonly unknown[]): Map<string, number> {
+  const counts = new Map<string, number>()
+  for (const field of fieldsIn(items)) {
+    const text = textOf(field)
+    counts.set(text, (counts.get(text) ?? 0) + 1)
+  }
+  return counts
+}
+
 function* fieldsIn(container: unknown, parent = ''): Generator<Field> {
   if (Array.isArray(container)) for (const item of container) yield* fieldsIn(item, parent)
   if (!isFields(container)) return
@@ -92,8 +111,8 @@ function pathTo(parent: string, name: string): string {
   return parent === '' ? name : `${parent}.${name}`
 }
 
-function textOf(field: Field): string {
-  return inspect(field, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true })
+function textOf(value: unknown): string {
+  return inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true })
 }
 
 function isFields(value: unknown): value is Fields {

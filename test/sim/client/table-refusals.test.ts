@@ -93,3 +93,76 @@ describe('an update that moves and changes an item with fields of a newer releas
     }),
   )
 })
+
+describe('an update of items', () => {
+  const Member = z.object({ name: z.string(), note: z.string().optional() })
+
+  async function addMember(db: Holdfast, members: z.ZodType<object[]>, stored: object[], added: object) {
+    const unchecked = table<{ id: number; members: object[] }>()('teams', { key: ['id'] })
+    await unchecked.migrate(db)
+    await unchecked.in(db).insert({ id: 1, members: stored })
+    const teams = table('teams', { key: ['id'], schema: z.object({ id: z.int(), members }) })
+    await teams.in(db).update([1], (row) => ({ ...row, members: [...row.members, added] }))
+    return (await unchecked.in(db).get([1]))!.members
+  }
+
+  it(
+    'does not let a new item pass the schema with an unknown field that another item has',
+    simulated(async ({ db }) => {
+      const update = addMember(db, z.array(Member), [{ name: 'ann', isAdmin: true }], { name: 'eve', isAdmin: true })
+      await expect(update).rejects.toThrow('field isAdmin')
+    }),
+  )
+
+  it(
+    'strips from a new item the field of another variant',
+    simulated(async ({ db }) => {
+      const Owner = z.object({ name: z.literal('ann'), isAdmin: z.boolean() })
+      const ann = { name: 'ann', isAdmin: true }
+      const members = await addMember(db, z.array(Owner.or(Member)), [ann], { name: 'eve', isAdmin: true })
+      expect(members).toEqual([ann, { name: 'eve' }])
+    }),
+  )
+
+  it(
+    'may repeat a stored item with its unknown field',
+    simulated(async ({ db }) => {
+      const ann = { name: 'ann', isAdmin: true }
+      expect(await addMember(db, z.array(Member), [ann], ann)).toEqual([ann, ann])
+    }),
+  )
+
+  it(
+    'lets the schema drop the only item that has an optional field',
+    simulated(async ({ db }) => {
+      const latest = z.array(Member).transform((all) => all.slice(-1))
+      expect(await addMember(db, latest, [{ name: 'ann', note: 'away' }], { name: 'bob' })).toEqual([{ name: 'bob' }])
+    }),
+  )
+})
+
+it(
+  'an update accepts a schema that stamps the time, also if the clock ticks between two parses',
+  simulated(async ({ db }) => {
+    const readings = [1, 2]
+    const orders = ordersWith({ price: z.number().transform(() => readings.shift() ?? 3) })
+    await orders.migrate(db)
+    await orders.in(db).insert(ORDER)
+    expect(await orders.in(db).update(KEY, (row) => row)).toMatchObject({ price: 2 })
+  }),
+)
+
+it.each<[string, z.ZodType, unknown]>([
+  ['throws on its own output', z.preprocess((text) => (text as string).split(','), z.array(z.string())), 'a,b'],
+  ['turns an empty text into undefined', z.string().transform((text) => text || undefined), ''],
+  ['renames a field', z.object({ zip_code: z.string() }).transform((to) => ({ zip: to.zip_code })), { zip_code: '1' }],
+])(
+  'migrate accepts the rows of an unchanged schema that %s',
+  simulated(async ({ db }, _: string, schema: z.ZodType, extra: unknown) => {
+    const orders = ordersWith({ extra: schema })
+    const row = { ...ORDER, extra }
+    await orders.migrate(db)
+    await orders.in(db).insert(row)
+    await expect(orders.migrate(db)).resolves.toBeUndefined()
+  }),
+)

@@ -5,10 +5,10 @@
  * parsed value could apply a transform twice, so the two need different functions.
  */
 import { parsedValue, type Schema, type StandardResult } from '../../../../common/base/schema.js'
+import { mayTransform, partsOf } from '../../../../common/base/schema-parts.js'
 import { isEqualValue, isRecord } from '../../entity/equality.js'
 import { validate, validationResultOf } from '../../entity/schema.js'
 import { cloneRunValue } from './large-values.js'
-import { mayTransform, partsOf } from './schema-parts.js'
 
 type Path = readonly PropertyKey[]
 type Issues = NonNullable<StandardResult['issues']>

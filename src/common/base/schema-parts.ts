@@ -2,7 +2,7 @@
  * Looks into a schema, to find out which fields it may transform. Standard Schema does not say that, so this reads the
  * public properties of Zod and Valibot. A schema of another library has no visible parts.
  */
-import type { Schema } from '../../../../common/base/schema.js'
+import type { Schema } from './schema.js'
 
 export type SchemaParts =
   | { readonly kind: 'object'; readonly fields: Readonly<Record<string, Schema>> }
