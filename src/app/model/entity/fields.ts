@@ -123,6 +123,11 @@ export function lacksField(state: unknown, { path }: Field): boolean {
   return isRecord(parent) && !Object.hasOwn(parent, path.at(-1)!)
 }
 
+export function deleteField(state: unknown, { path }: Field): void {
+  const parent = valueAt(state, path.slice(0, -1))
+  if (isRecord(parent)) delete parent[path.at(-1)!]
+}
+
 function valueAt(state: unknown, path: FieldPath): unknown {
   return path.reduce((value, name) => (isRecord(value) && Object.hasOwn(value, name) ? value[name] : undefined), state)
 }

@@ -91,7 +91,7 @@ export function reducerFor(definition: EntityDefinition, [name, data]: StoredEve
 }
 
 /** Converts a state from `fromVersion` to the definition's version. */
-function migrate(definition: EntityDefinition, state: unknown, fromVersion: number): unknown {
+export function migrate(definition: EntityDefinition, state: unknown, fromVersion: number): unknown {
   let result = state
   for (let version = fromVersion; version < definition.schemaVersion; version++) {
     const migration = definition.migrations.get(String(version))

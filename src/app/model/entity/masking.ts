@@ -1,7 +1,7 @@
 /** Hides the values of an app's secrets in texts that are stored or shown, such as error messages. */
 
 import { processWide } from '../../../common/base/process-wide.js'
-import { isRecord } from './equality.js'
+import { isEqualValue, isRecord } from './equality.js'
 
 /** Masking shorter strings would garble the log, and show by their context what they are. */
 export const MASKED_LENGTH_MIN = 4
@@ -27,7 +27,9 @@ export function maskSecrets(text: string, secrets = masked.texts): string {
 export function maskDetails(details: unknown): unknown {
   if (masked.texts.length === 0) return details
   try {
-    return withoutSecrets(details)
+    const copy = withoutSecrets(details)
+    // The copy of an Error or a URL is an empty object, which would be stored where the original is refused.
+    return isEqualValue(copy, details) ? details : copy
   } catch (error) {
     return `the details are left out, because ${(error as Error).message}`
   }

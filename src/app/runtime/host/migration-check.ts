@@ -1,12 +1,18 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { type Field, fieldName, lacksField } from '../../model/entity/fields.js'
+import { deleteField, type Field, fieldName, lacksField } from '../../model/entity/fields.js'
 import { appLimits } from '../../model/entity/limits.js'
+import { initialStateOf, migrate } from '../../model/entity/load.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, entityName, shardNumber } from '../../model/entity/rows.js'
 import { entityExists, readTail } from '../base/log.js'
 import type { AppPorts } from '../base/ports.js'
 import { entityIds } from '../storage/inspect/lists.js'
+
+interface Upgrade {
+  readonly fromVersion: number
+  readonly added: readonly Field[]
+}
 
 export interface MigrationCheckPorts extends Pick<AppPorts, 'db'> {
   readonly userCode: Pick<AppPorts['userCode'], 'runEntity'>
@@ -22,18 +28,37 @@ export async function expectMigratedFields(
   ports: MigrationCheckPorts,
   app: string,
   definition: EntityDefinition,
-  added: readonly Field[],
+  upgrade: Upgrade,
 ): Promise<void> {
-  if (added.length === 0) return
+  if (upgrade.added.length === 0) return
   const { type, shards, schemaVersion } = definition
   for await (const id of entityIds(ports.db, { app, type, shards }, 'all')) {
     const key = { shard: { app, type, number: shardNumber(id, shards) }, id }
     const state = await tryMigrate(ports, definition, key)
-    const missing = added.filter((field) => lacksField(state, field)).map(fieldName)
+    const lacking = upgrade.added.filter((field) => lacksField(state, field))
+    if (lacking.length === 0) return
+    const known = ports.userCode.runEntity(key, () => fieldsSetByMigrations(definition, id, upgrade))
+    const missing = lacking.filter((field) => !known.includes(field)).map(fieldName)
     if (missing.length === 0) return
     const problem = `after its migration, ${entityName(key)} would lack the new field ${missing.join(', ')}`
     const advice = `set it in migrations[${schemaVersion - 1}], if only to undefined`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+  }
+}
+
+/**
+ * Returns the new fields that the migrations add to an initial state. Those are not forgotten, even if a stored state does
+ * not get them, because it may be another variant of a union.
+ */
+function fieldsSetByMigrations(definition: EntityDefinition, id: string, { fromVersion, added }: Upgrade): Field[] {
+  try {
+    const earlier = initialStateOf(definition, id)
+    for (const field of added) deleteField(earlier, field)
+    const migrated = migrate(definition, earlier, fromVersion)
+    return added.filter((field) => !lacksField(migrated, field))
+  } catch {
+    // The migrations need a field that this version no longer has.
+    return []
   }
 }
 

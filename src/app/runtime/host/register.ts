@@ -88,8 +88,10 @@ export async function registerEntityType(
   const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
   if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
-  if (stored.schemaVersion < schemaVersion)
-    await expectMigratedFields(ports, app, definition, diffFields(stored.fields ?? [], current.fields ?? []).added)
+  if (stored.schemaVersion < schemaVersion) {
+    const changes = diffFields(stored.fields ?? [], current.fields ?? [])
+    await expectMigratedFields(ports, app, definition, { fromVersion: stored.schemaVersion, added: changes.added })
+  }
   if (category === 'entity' && current.fields === undefined) {
     const problem = `changes to the fields of ${type} are not checked, because its initialState throws for the id "0"`
     ports.logger.log('warn', `${problem}; let it accept any id, and reject wrong ones in a command`)

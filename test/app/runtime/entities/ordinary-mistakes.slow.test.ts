@@ -63,6 +63,19 @@ describe('a change of the state', () => {
     expect(problems.join() || 'no error').toMatch(outcome)
   })
 
+  it('may add a field to only the initial variant of a union', () => {
+    type State = { phase: { kind: string; note?: string } }
+    const reducer = (state: State) => Object.assign(state, { phase: { kind: 'paid' } })
+    const First = cartOf<State>(() => ({ phase: { kind: 'draft' } }), { reducer })
+    const initialState = () => ({ phase: { kind: 'draft', note: '' } })
+    const migrations = { 1: (old: State) => (old.phase.kind === 'draft' ? initialState() : old) }
+    const Second = cartOf(initialState, { version: 2, migrations })
+    return scenario({ modules: [First] }, async ({ app, hosts: [host] }) => {
+      await app.entity(First, 'a').change()
+      expect(await errorOf(host!.restart({ modules: [Second] }))).toBe('no error')
+    })
+  })
+
   it('is reported as unchecked if initialState accepts only some ids', () =>
     scenario({ modules: [cartOf((id) => ({ user: id.split(':')[1]!.trim() }))] }, async ({ hosts: [host] }) => {
       expect(host!.logs.join()).toContain('changes to the fields of cart are not checked')
@@ -175,6 +188,15 @@ describe('a secret in a rejection is masked', () => {
       expect(error).toMatchObject(masked)
       expect(error.details.tried).toEqual(new Set(['[secret]']))
     })
+  })
+
+  it('without emptying details that cannot be stored', () => {
+    setSecret()
+    function pay(): void {
+      throw new RejectedError('NO', { loginAt: new URL('https://example.com') })
+    }
+    const Till = entity('till', { initialState: () => ({}), events: {} }, { commands: { pay } })
+    expect(() => testEntity(Till).call.pay()).toThrow("can't be stored")
   })
 
   it("for the visitor of an app's own route", () => {
