@@ -13,6 +13,8 @@ import { messageOf } from '../model/entity/outcome.js'
 const ARGUMENTS_MAX = 256
 /** The time to parse or print an integer grows faster than its length. A million digits would take seconds. */
 const INTEGER_DIGITS_MAX = 4_096
+/** This is deeper than any value that can be stored, and keeps later copies and comparisons from overflowing the stack. */
+const DEPTH_MAX = 500
 
 /**
  * Prevents DNS rebinding: any website can reach loopback under its own name, by making that name resolve to this
@@ -87,16 +89,17 @@ export function parseValue(what: string, text: string | Buffer): unknown {
 
 /** Like `valueFromJson`, for JSON that a client has sent. */
 export function valueFromClient(json: unknown): unknown {
-  expectShortIntegers(json)
+  expectWithinLimits(json, 0)
   return valueFromJson(json)
 }
 
-function expectShortIntegers(json: unknown): void {
+function expectWithinLimits(json: unknown, depth: number): void {
   if (typeof json !== 'object' || json === null) return
+  if (depth > DEPTH_MAX) throw new HoldfastError('INVALID_ARGUMENT', `it is nested over ${DEPTH_MAX} deep`)
   const { $bigint: digits } = json as { $bigint?: unknown }
   if (typeof digits === 'string' && digits.length > INTEGER_DIGITS_MAX)
     throw new HoldfastError('INVALID_ARGUMENT', `an integer has over ${INTEGER_DIGITS_MAX} digits; send it as a string`)
-  for (const child of Object.values(json)) expectShortIntegers(child)
+  for (const child of Object.values(json)) expectWithinLimits(child, depth + 1)
 }
 
 /** Parses a JSON array of arguments. Empty text means no arguments. */

@@ -70,3 +70,12 @@ it('authenticate gets a real Request, which it can pass on with its headers', as
   expect(Object.getPrototypeOf(lastRequest)).toBe(Request.prototype)
   expect(new Request(lastRequest).headers.get('cookie')).toBe('session=1')
 })
+
+it("a body that could overflow the stack of a schema is the client's mistake", async () => {
+  const body = '['.repeat(600) + ']'.repeat(600)
+  const response = await fetch(`${app.url}/note/a/echo`, { ...post(), body })
+  expect(await response.json()).toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('nested over 500'),
+  })
+})
