@@ -25,7 +25,7 @@ beforeAll(async () => {
 afterAll(() => project.remove())
 
 /** Has a runner check a release. Its `fetch` route describes the process that hosts it. */
-async function check({ isDevelopment = true, config = '', app = `app-${apps++}` } = {}) {
+async function check({ isDevelopment = true, config = '', code = '', app = `app-${apps++}` } = {}) {
   const lines: LogLine[] = []
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
   const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb: 1_024, isDevelopment }
@@ -37,6 +37,7 @@ async function check({ isDevelopment = true, config = '', app = `app-${apps++}` 
     export const waiting = workflow('waiting', { shards: 1 }, (ctx) => ctx.waitForSignal('go'))
     task('pid-' + process.pid, () => {})
     process.env.NODE_ENV = 'changed'
+    ${code}
     const fetch = () => {
       console.log('served')
       return Response.json({ pid: process.pid, mode: process.env['NODE_ENV'] })
@@ -66,6 +67,7 @@ it('in development, the process that has checked a release becomes its host, as 
 it.each([
   ['in production', { isDevelopment: false }],
   ['if the release has a migration', { config: 'migrate: async () => {}' }],
+  ['if the app has redirected later connections', { code: "process.env.HOLDFAST_ENDPOINTS += ',127.0.0.1:1'" }],
   ['if it has replayed a run', { app: 'busy' }],
 ])('the process ends with its check %s', async (_, options) => {
   const { checkPid } = await check(options)

@@ -61,13 +61,20 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
   prepareProcess(request)
   send({ kind: 'loading' })
   if (request.kind === 'inspect') {
+    const settings = connectionSettings()
     const loaded = await inspectRelease(request, send)
-    return send({ kind: 'manifest', ...loaded })
+    // A new host connects before the app's top-level code can point these variables at another cluster.
+    const isUnused = loaded.isUnused === true && connectionSettings() === settings
+    return send({ kind: 'manifest', ...loaded, isUnused })
   }
   if (request.hasMetrics) metrics = new LazyHostMetrics(request.app, request.name)
   await runHost(request, send, stopped, metrics)
   // The app's own timers and connections would keep the process alive.
   process.stdout.write('', () => process.exit(0))
+}
+
+function connectionSettings(): string {
+  return ['ENDPOINTS', 'CERTS', 'USER', 'PASSWORD', 'TOKEN'].map((name) => process.env[`HOLDFAST_${name}`]).join('\n')
 }
 
 /** Formats an error with only the stack frames of the app. */
