@@ -555,7 +555,7 @@ export interface Holdfast {
    *
    * @returns The number of deleted keys.
    * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`, and for
-   * a prefix that selects values within a bucket that this client has opened.
+   * a prefix that selects values within a bucket that this client may read.
    * `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
    * @example
    * ```ts

@@ -1,4 +1,5 @@
 import { Permissions } from '../../common/access/permissions.js'
+import { onAbort } from '../../common/base/abort.js'
 import { APP_ROWS_SPAN } from '../../common/base/app-keys.js'
 import { parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -8,12 +9,16 @@ import type { TupleElement } from '../../common/base/tuple.js'
 import type { AuthPort } from '../../common/grpc/connector-port.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { encodeKey } from '../data/keys.js'
+import { cancelled } from '../errors.js'
 import { rowScanOf, scanRows } from '../scans/scan.js'
 import type { SpanOptions } from '../scans/spans.js'
 import { BucketLayout } from './layout.js'
 import type { BucketKey } from './types.js'
 
 type Tuple = readonly TupleElement[]
+
+/** Each length costs a scan, and a prefix may come from a visitor's path with a thousand segments. */
+const BUCKET_ELEMENTS_MAX = 16
 
 /** One way to read a prefix: as that of a bucket, followed by that of some of its values. */
 interface Candidate {
@@ -34,7 +39,7 @@ export async function expectNoBucketValues(
 ): Promise<void> {
   if (!Array.isArray(prefix) || prefix.length < 2 || contains(APP_ROWS_SPAN, encodeKey(prefix))) return
   // A denied scan would be logged, and could raise an alert.
-  const permissions = await readPermissions(authPort, parseDuration(call.timeout ?? core.defaultTimeoutMs))
+  const permissions = await readPermissions(authPort, parseDuration(call.timeout ?? core.defaultTimeoutMs), call.signal)
   const candidates = candidatesOf(prefix)
   const matches = await Promise.all(candidates.map((candidate) => hasValues(core, candidate, permissions, call)))
   const match = candidates.find((_, at) => matches[at])
@@ -43,15 +48,22 @@ export async function expectNoBucketValues(
   throw new HoldfastError('INVALID_ARGUMENT', `${problem}, so none was deleted; use the bucket's scan and delete`)
 }
 
-async function readPermissions(authPort: AuthPort | null, timeoutMs: number): Promise<Permissions> {
+async function readPermissions(
+  authPort: AuthPort | null,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<Permissions> {
   if (authPort === null) return Permissions.UNLIMITED
-  const { permissions } = await authPort.call('whoAmI', {}, timeoutMs)
+  const { permissions } = await new Promise<{ permissions: readonly string[] }>((resolve, reject) => {
+    const unsubscribe = onAbort(signal, () => reject(cancelled(signal!)))
+    void authPort.call('whoAmI', {}, timeoutMs).then(resolve, reject).finally(unsubscribe)
+  })
   return new Permissions(permissions)
 }
 
 function candidatesOf(prefix: Tuple): Candidate[] {
   // A bucket's prefix has no elements after a key group.
-  const lengthMax = Array.isArray(prefix[0]) ? 1 : prefix.length - 1
+  const lengthMax = Array.isArray(prefix[0]) ? 1 : Math.min(prefix.length - 1, BUCKET_ELEMENTS_MAX)
   const candidates: Candidate[] = []
   for (let length = 1; length <= lengthMax; length++) {
     const bucket = prefix.slice(0, length)

@@ -1,5 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { BucketKey, Holdfast } from '../../../src/client/index.js'
+import { Permissions } from '../../../src/common/access/permissions.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { simulated } from '../../adapters/fixtures.js'
 
 type Prefix = Parameters<Holdfast['bucket']>[0]
@@ -42,5 +45,24 @@ it.each<[string, string[], boolean]>([
     await files.put(['ann', 'passport.jpg'], 'scan')
     await db.deleteRange({ prefix })
     expect(await files.get(['ann', 'passport.jpg'])).toBe(isKept ? 'scan' : undefined)
+  }),
+)
+
+it('deleteRange can be cancelled while it waits for its permissions', async () => {
+  const cluster = new SimCluster({ seed: 1 })
+  await cluster.start()
+  const controller = new AbortController()
+  const call = () => new Promise<never>(() => controller.abort())
+  const db = new HoldfastClient(cluster.clientCore().core, 'msgpack', { call, close() {} })
+  const deletion = cluster.run(() => db.deleteRange({ prefix: ['files', 'ann'], signal: controller.signal }), 2_000)
+  await expect(deletion).rejects.toMatchObject({ code: 'CANCELLED' })
+})
+
+it(
+  'deleteRange looks for only a few buckets in a prefix of many elements',
+  simulated(async ({ db }) => {
+    const allowsSpan = vi.spyOn(Permissions.UNLIMITED, 'allowsSpan')
+    await db.deleteRange({ prefix: new Array(200).fill('folder') })
+    expect(allowsSpan).toHaveBeenCalledTimes(16)
   }),
 )
