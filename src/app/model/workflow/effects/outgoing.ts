@@ -177,7 +177,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
   const id = childId(run, node.number, [item, node.jobNumber])
   const event = { at: ctx.nowMs, node: node.number, item, child: id }
-  const inheritedCause = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
+  const inherited = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
   // Only a started child can fail, so this is emitted even if the input is invalid.
   ctx.emit('childStarted', event)
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
@@ -186,7 +186,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
     const labels = node.spec.labels === undefined ? run.labels : { ...run.labels, ...node.spec.labels }
     const options = {
       pins: pinsOf(run, node),
-      inheritedCause,
+      ...inherited,
       keyOrigin: keyOriginOf(node.children, item),
       ...inheritedFrom(run),
       ...(labels && { labels }),

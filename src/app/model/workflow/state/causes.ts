@@ -12,6 +12,7 @@ import type { Sender } from '../../entity/context.js'
 import type { UseCounts } from '../../entity/rows.js'
 import { NO_USES, ordinalOf } from '../../entity/use-counts.js'
 import { CHILD_ID_PREFIX, isEdge, type NodeInput } from '../graphs/graph.js'
+import type { ChildOptions, MapCause } from './child-protocol.js'
 import { digest, hashOfHeldValue } from './digest.js'
 import type { ActionNode, ChildrenNode, NodeState } from './node.js'
 import { functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
@@ -49,7 +50,7 @@ export function causeSeedOf({ driverData }: Sender): CauseSeed {
 
 interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
   readonly owner: string | undefined
-  /** For a child with a generated id, the result of its parent's `childCauseOf`. */
+  /** For a child with a generated id, what it inherits from its parent's step. */
   readonly inheritedCause: string | undefined
 }
 
@@ -105,29 +106,38 @@ function idempotencyKeyOf(run: RunState, { cause, execution }: ActionNode): stri
 }
 
 /** Returns what the child that is about to start for an item inherits. The child adds its input. */
-export function childCauseOf(run: RunState, node: ChildrenNode, item: number): string {
+export function childCauseOf(
+  run: RunState,
+  node: ChildrenNode,
+  item: number,
+): Pick<ChildOptions, 'inheritedCause' | 'mapCause'> {
   const { spec, children, execution } = node
   // `jobNumber` rises with each retry of the map. An item that starts for the first time uses 1 instead, so that its
   // cause does not depend on how often other items have failed.
   const attempt = item < children.next ? node.jobNumber : 1
   if (spec.type !== 'map' || spec.compensates !== undefined || children.isOverridden)
-    return digest('child', run.cause, node.cause, execution, attempt, item)
-  // The list of a map may come from a query. After a restore, that query may return other items, or another order. So
-  // an item is identified by its value, which the child adds, and not by its index. Equal items are told apart by how
-  // many of them come before: `[a, b, a]` gives the positions 0, 0 and 1. The index is used only if the list is stored
-  // outside the run, and so cannot be read here.
-  const list = inputValue(run, spec.inputs[0]!)
-  const position = Array.isArray(list) ? occurrencesIn(list)[item] : `index ${item}`
+    return { inheritedCause: digest('child', run.cause, node.cause, execution, attempt, item) }
   const { roundCause, name } = node.leftBehind ?? { roundCause: roundCauseOf(run), name: node.name }
-  return digest('item', roundCause, name, execution, attempt, position)
+  const mapCause = { roundCause, name, execution, attempt }
+  const list = inputValue(run, spec.inputs[0]!)
+  if (!Array.isArray(list)) return { mapCause }
+  return { inheritedCause: itemCauseOf(mapCause, occurrencesIn(list, hashOfHeldValue)[item]!) }
 }
 
-/** Returns for each item how many equal ones precede it. */
-function occurrencesIn(list: readonly unknown[]): readonly number[] {
+/**
+ * The list of a map may come from a query. After a restore, that query may return other items, or another order. So an
+ * item is identified by its value, which the child adds, and not by its index. `occurrence` tells equal items apart.
+ */
+export function itemCauseOf({ roundCause, name, execution, attempt }: MapCause, occurrence: number): string {
+  return digest('item', roundCause, name, execution, attempt, occurrence)
+}
+
+/** Returns for each item how many equal ones precede it: `[a, b, a]` gives 0, 0 and 1. */
+export function occurrencesIn<Item>(list: readonly Item[], hashOf: (item: Item) => string): readonly number[] {
   const known = occurrencesByList.get(list)
   if (known !== undefined) return known
   const counts = new Map<string, number>()
-  const occurrences = Array.from(list, hashOfHeldValue).map((hash) => {
+  const occurrences = Array.from(list, hashOf).map((hash) => {
     const count = counts.get(hash) ?? 0
     counts.set(hash, count + 1)
     return count

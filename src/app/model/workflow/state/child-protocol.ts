@@ -90,10 +90,23 @@ export interface KeyOrigin {
  */
 export type ChildTag = number | { readonly node: number; readonly generatedId: string }
 
+/** What the causes of a map's items have in common. */
+export interface MapCause {
+  readonly roundCause: string
+  readonly name: string
+  readonly execution: number
+  readonly attempt: number
+}
+
 export interface ChildOptions {
   readonly reuseId?: IdReuse
   /** What the child derives its cause from. It is missing if the child's id was chosen, by its parent or a schedule. */
   readonly inheritedCause?: string | undefined
+  /**
+   * Replaces `inheritedCause` for an item of a list that is stored apart. The parent cannot read that list, so the
+   * child's host derives the cause when it loads the item.
+   */
+  readonly mapCause?: MapCause
   /** The versions of the code that the child must be built with. Without this, it uses the newest code. */
   readonly pins?: VersionPins
   /**

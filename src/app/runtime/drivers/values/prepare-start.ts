@@ -29,6 +29,7 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
+import { itemCauseOf, occurrencesIn } from '../../../model/workflow/state/causes.js'
 import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
@@ -79,13 +80,15 @@ export async function prepareStart(values: RunValues, activation: Activation, ca
     const scope = child?.parentScope
       ? scopeOf(entityName(key), { startedAt: 0, parentScope: child.parentScope })
       : inputScopeOf(activation, reference)
-    return await values.useShared(reference, scope, async (bytes) => {
+    return await values.useShared(reference, scope, async (bytes, list) => {
       const graph = new GraphValues(scope)
       const value = decode(bytes)
       const input = graph.addInput(reference, value, bytes, child !== undefined)
       const built = graph.addGraph(build(value))
       await Promise.all(graph.pending.map((pending) => values.storage.store(pending)))
-      return { input, built }
+      if (child?.mapCause === undefined || list === undefined) return { input, built }
+      const occurrence = occurrencesIn(list, hashOfBytes)[reference.$largeValue.item!]!
+      return { input, built: { ...built, inheritedCause: itemCauseOf(child.mapCause, occurrence) } }
     })
   } catch (error) {
     const isStoreFailure =

@@ -160,10 +160,14 @@ export class RunValues {
   }
 
   /**
-   * Calls `action` with an encoded value, or with one item of it if the reference names an item of a list. Concurrent
+   * Calls `action` with an encoded value, or with an item and its list if the reference names an item. Concurrent
    * requests for the same value share one load. A failed load is not retried.
    */
-  useShared<T>(reference: LargeValue, scope: ValueKey, action: (bytes: Uint8Array) => T | Promise<T>): Promise<T> {
+  useShared<T>(
+    reference: LargeValue,
+    scope: ValueKey,
+    action: (bytes: Uint8Array, list?: readonly Uint8Array[]) => T | Promise<T>,
+  ): Promise<T> {
     const { item, ...whole } = reference.$largeValue
     const { bytes } = whole
     // The cache key includes the topmost run's workflow and id, so that a hit cannot bypass the check of the scope. A
@@ -173,7 +177,7 @@ export class RunValues {
       return this.#cache.use({ name, bytes, load: () => this.storage.load(reference, scope) }, action)
     return this.#cache.use({ name, bytes, load: () => this.storage.loadItems(reference, scope) }, (items) => {
       if (items[item] === undefined) throw new HoldfastError('NOT_FOUND', `the large value has no item ${item}`)
-      return action(items[item])
+      return action(items[item], items)
     })
   }
 

@@ -41,6 +41,7 @@ const MANY = 40
 const payFn = fn('pay-fn', { shards }, (ctx, what: string) => provide(ctx.idempotencyKey, what[0]!))
 const brief = graph('brief', { shards, retention: '1s' }, (w, what: string) => what && w.run(charge, what))
 const list = task('list', () => (world.isRestored ? ['c', 'b', 'a', 'a'] : ['a', 'a', 'b']))
+const growingList = task('growing-list', () => (world.isRestored ? [LARGE, 'a', 'a'] : ['a', 'a']))
 /** Its runs last until they are deleted, and one without an input charges nothing. */
 const order = workflow('order', { shards }, async (ctx, what: string) => what && ctx.run(charge, what))
 const byRunId = workflow('by-run-id', { shards }, (ctx, what: string) =>
@@ -219,6 +220,24 @@ export const REPEATED_STARTS: RestoreCase[] = [
     modules: [payFn, workflow('flow', { shards }, (ctx) => ctx.map(payFn, ['a', 'a', LARGE]))],
     lost: invoke('flow'),
     charged: ['a', 'a', 'x'],
+  },
+  {
+    title: 'the items of a list that is stored apart, and has changed',
+    modules: [
+      list,
+      payFn,
+      workflow('flow', { shards }, async (ctx) => ctx.map(payFn, [...(await ctx.run(list)), LARGE])),
+    ],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c', 'x'],
+    ignored: ['a', 'a', 'b', 'x'],
+  },
+  {
+    title: 'the items of a list that is stored apart only after the restore',
+    modules: [growingList, payFn, graph('flow', { shards }, (w) => w.map(payFn, w.run(growingList)))],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'x'],
+    ignored: ['a', 'a'],
   },
   {
     title: 'runs that commands start in another order',
