@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises'
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock, realRandom } from '../../src/client/real-ports.js'
@@ -226,31 +226,34 @@ function verifyCommand({ terminal }: Context): Command {
 }
 
 function pruneCommand({ terminal }: Context): Command {
-  return (
-    localCommand('prune', {
-      summary: 'delete old backups',
-      details: `
+  return localCommand('prune', {
+    summary: 'delete old backups',
+    details: `
 A full backup is kept as long as a later backup builds on it, so pruning frees space only if you
 create a full backup regularly. The oldest backup that remains is verified before any is deleted.`,
-      examples: ['holdfast backup prune s3://backups/shop --backup-key backup.key --retention 7d'],
-    })
-      .addArgument(locationArgument())
-      .addOption(backupKeyOption())
-      // The minimum catches "--retention 7", which would mean 7 ms and delete nearly everything.
-      .requiredOption(
-        '--retention <duration>',
-        'how far back from the newest backup restores must stay possible',
-        duration({ minMs: 1_000 }),
-      )
-      .action((location: string, flags: LocationFlags & { retention: number }) =>
-        withRepository(location, flags, async (repository) => {
-          const deleted = (await repository.prune(flags.retention)).length
-          // This throws for a location without backups, which is probably misspelled.
-          await repository.nonEmptyCatalog()
-          await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
-        }),
-      )
-  )
+    examples: ['holdfast backup prune s3://backups/shop --backup-key backup.key --retention 7d'],
+  })
+    .addArgument(locationArgument())
+    .addOption(backupKeyOption())
+    .requiredOption(
+      '--retention <duration>',
+      'how far back from the newest backup restores must stay possible',
+      parseRetention,
+    )
+    .action((location: string, flags: LocationFlags & { retention: number }) =>
+      withRepository(location, flags, async (repository) => {
+        const deleted = (await repository.prune(flags.retention)).length
+        // This throws for a location without backups, which is probably misspelled.
+        await repository.nonEmptyCatalog()
+        await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
+      }),
+    )
+}
+
+/** A number of days or seconds would be taken for milliseconds, and delete nearly all backups. */
+function parseRetention(text: string): number {
+  if (/^\d+$/.test(text)) throw new InvalidArgumentError('Expected a duration with a unit, such as 7d.')
+  return duration({ minMs: 1_000 })(text)
 }
 
 interface RestoreFlags extends LocationFlags {
