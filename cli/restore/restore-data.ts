@@ -7,6 +7,7 @@ import { type AppCommandOptions, findTypes, withApp } from '../admin/apps.js'
 import type { Terminal } from '../output/terminal.js'
 import { entityItems, logSpansOf, registrationKeyOf, warnOfConsumers } from './entities.js'
 import { KeyRestorer } from './keys.js'
+import { protectLongerNames } from './longer-names.js'
 import type { Selectors } from './selectors.js'
 import type { ItemOutcome, RestoreItem, RestoreOptions, Selection } from './types.js'
 
@@ -61,10 +62,10 @@ export async function restoreData(restore: DataRestore): Promise<void> {
   await extract.load(logSpans.flat())
   for (const { span } of selectors.keys) await keys.loadUploads(span)
 
-  const ofKeys = selectors.keys.map(({ label, span }) => ({ label, items: () => keys.items(span) }))
+  const ofKeys = selectors.keys.map((each) => ({ ...each, items: () => keys.items(each.span) }))
   if (appName === undefined) return restoreSelections(restore, ofKeys)
   await withApp(db, appName, options, (app) => {
-    const ofEntities = entities.map((each) => ({ label: each.label, items: () => entityItems(app, extract, each) }))
+    const ofEntities = entities.map((each) => ({ ...each, items: () => entityItems(app, extract, each) }))
     // Entities come last, because their timers and consumers may start work that reads the other data.
     return restoreSelections(restore, [...ofKeys, ...ofEntities])
   })
@@ -73,7 +74,8 @@ export async function restoreData(restore: DataRestore): Promise<void> {
 async function restoreSelections(restore: DataRestore, selections: readonly Selection[]): Promise<void> {
   await expectMatches(selections, restore.excluded)
   for (const selection of selections) {
-    for await (const items of inChunks(selection.items(), CONCURRENCY)) {
+    const checked = await protectLongerNames(selection, selections)
+    for await (const items of inChunks(checked.items(), CONCURRENCY)) {
       const results = await Promise.allSettled(items.map((item) => restoreItem(restore, item)))
       for (const [at, result] of results.entries())
         if (result.status === 'fulfilled') await restore.report(items[at]!.name, result.value)

@@ -1,6 +1,7 @@
 /** Parses the options with which `backup restore-data` selects what to restore. */
 import { BucketLayout } from '../../src/client/buckets/layout.js'
 import type { BucketKey } from '../../src/client/buckets/types.js'
+import { keyToJson } from '../../src/client/data/key-json.js'
 import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
 import { storedSpan } from '../../src/client/scans/spans.js'
 import type { Tuple } from '../../src/client/tables/layout.js'
@@ -9,20 +10,25 @@ import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { overlaps } from '../../src/common/base/span.js'
 import type { KeySpan } from '../../src/server/backup/source.js'
-import { parseKey } from '../input/keys.js'
+import { parseKey, showKey } from '../input/keys.js'
+import type { Selector } from './types.js'
 
 export type SelectorFlags = Partial<Record<'prefix' | 'table' | 'bucket' | 'entities', readonly string[]>>
 
 export interface Selectors {
-  readonly keys: readonly { readonly label: string; readonly span: KeySpan }[]
-  readonly entities: readonly { readonly label: string; readonly type: string; readonly idPrefix: string }[]
+  readonly keys: readonly (Selector & { readonly span: KeySpan })[]
+  readonly entities: readonly (Selector & { readonly type: string; readonly idPrefix: string })[]
 }
 
 export function parseSelectors({ prefix = [], table = [], bucket = [], entities = [] }: SelectorFlags): Selectors {
   const keys = [
-    ...prefix.map((text) => ({ label: `--prefix ${text}`, span: storedSpan({ prefix: parseKey(text) }) })),
+    ...prefix.map((text) => ({
+      label: `--prefix ${text}`,
+      namePrefix: text,
+      span: storedSpan({ prefix: parseKey(text) }),
+    })),
     ...table.map((text) => ({ label: `--table ${text}`, span: tableSpan(text) })),
-    ...bucket.map((text) => ({ label: `--bucket ${text}`, span: bucketSpan(text) })),
+    ...bucket.map(bucketSelector),
   ]
   if (keys.length + entities.length === 0)
     throw new HoldfastError('INVALID_ARGUMENT', 'select what to restore with --prefix, --table, --bucket or --entities')
@@ -34,7 +40,7 @@ export function parseSelectors({ prefix = [], table = [], bucket = [], entities 
 
 function entitySelector(text: string): Selectors['entities'][number] {
   const [type, idPrefix = ''] = splitAt(text, text.indexOf('/'))
-  return { label: `--entities ${text}`, type, idPrefix }
+  return { label: `--entities ${text}`, namePrefix: `${type}/${idPrefix}`, type, idPrefix }
 }
 
 function tableSpan(text: string): KeySpan {
@@ -42,10 +48,17 @@ function tableSpan(text: string): KeySpan {
   return storedSpan({ prefix: [TABLE_KEY_TAG, name, 'row', ...parseTuple('the prefix of the primary key', key)] })
 }
 
-function bucketSpan(text: string): KeySpan {
+function bucketSelector(text: string): Selectors['keys'][number] {
   const [bucket, key] = splitAt(text, text.search(/(?<=\])\//))
   const layout = new BucketLayout(parseTuple('the bucket', bucket))
-  return storedSpan(layout.heads(key === undefined ? {} : { prefix: parseKey(key) as BucketKey })!)
+  const prefix = key === undefined ? undefined : (parseKey(key) as BucketKey)
+  const selector = {
+    label: `--bucket ${text}`,
+    span: storedSpan(layout.heads(prefix === undefined ? {} : { prefix })!),
+  }
+  if (typeof prefix !== 'string') return selector
+  const name = showKey(keyToJson(layout.head(prefix)))
+  return { ...selector, namePrefix: name.slice(0, name.lastIndexOf('"')) }
 }
 
 function splitAt(text: string, slash: number): [name: string, prefix?: string] {

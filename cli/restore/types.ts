@@ -13,9 +13,15 @@ export interface RestoreItem {
   restore(options: RestoreOptions): Promise<ItemOutcome>
 }
 
-/** The items that one option of the command selects. */
-export interface Selection {
+/** An option of the command that selects items. */
+export interface Selector {
   /** The option, as it was given. */
   readonly label: string
+  /** How the names of its items begin, if it selects them by a prefix of text. */
+  readonly namePrefix?: string
+}
+
+/** The items that one option of the command selects. */
+export interface Selection extends Selector {
   items(): AsyncGenerator<RestoreItem>
 }

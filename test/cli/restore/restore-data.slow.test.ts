@@ -174,6 +174,44 @@ it('skips a lock', async () => {
   expect((await restore('--prefix leader')).out).toMatch(/^skipped +leader .*is a lock/)
 })
 
+describe('a prefix without its separator', () => {
+  const KEYS = ['corp/plan', 'corp2/plan', 'firm/plan', 'firm2/plan', 'item1', 'item2']
+
+  beforeAll(async () => {
+    for (const key of KEYS) await shop.db.put(key, 'old')
+    await addTenant(shop, 'corp')
+    await loseTenant('corp2')
+    for (const key of KEYS) await shop.db.put(key, 'new')
+  })
+
+  it('overwrites the keys of its own tenant only', async () => {
+    await restore('--prefix corp --overwrite')
+    expect(await shop.db.getMany(['corp/plan', 'corp2/plan'])).toEqual(['old', 'new'])
+  })
+
+  it.each(['--entities cart/corp', '--bucket ["files"]/corp'])(
+    '%s reports a longer name as a conflict',
+    async (selector) => {
+      const before = await readTenant(shop, 'corp2')
+      expect(await restore(selector)).toMatchObject({
+        exit: 1,
+        out: expect.stringMatching(/corp2.*only a part of its name/),
+      })
+      expect(await readTenant(shop, 'corp2')).toEqual(before)
+    },
+  )
+
+  it.each([
+    ['another selector names them', '--prefix firm --prefix firm2'],
+    ['it is no name itself', '--prefix item'],
+  ])('restores longer names if %s', async (_, selectors) => {
+    expect(await restore(selectors, '--overwrite')).toMatchObject({
+      exit: 0,
+      out: expect.stringContaining('2 overwritten'),
+    })
+  })
+})
+
 describe('a mistake restores nothing:', () => {
   beforeAll(async () => void (await loseTenant('typo')))
 
