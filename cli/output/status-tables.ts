@@ -3,6 +3,7 @@ import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
 import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { formatSize } from '../input/size.js'
+import { localityNotes } from './locality-notes.js'
 import { oneLine, table } from './tables.js'
 
 const SECURITY_NOTES = { loopback: '', tls: ', TLS', insecure: ', INSECURE' }
@@ -131,5 +132,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${localityNotes(status, placement)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
 }
