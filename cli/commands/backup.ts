@@ -302,6 +302,7 @@ Restored apps are paused until you run "holdfast app resume".`,
         `restored and verified ${pluralize(rows, 'row')}, ${formatSize(bytes)}, as of ${new Date(timestamp).toISOString()}`,
         `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
         `Start it with --data-dir ${dataDir} and the peer address ${peers[node - 1]}. Apps are paused until \`holdfast app resume\`.`,
+        'Placement settings, such as the number of replicas, are not in backups: check `holdfast placement status`.',
       ]
       if (peers.length > 1)
         lines.push(`Restore the other nodes with --at ${version}. They must all print the same cluster id.`)

@@ -244,6 +244,11 @@ it("restore-data refuses another cluster's backups under the same key", async ()
   expect(await db.get('customers/eve')).toBeUndefined()
 })
 
+it('a restore says that it does not bring back the placement settings', async () => {
+  const { out } = await backup(`restore ${original} --backup-key ${key} --data-dir ${newFolder()}`)
+  expect(out).toMatch(/Placement settings.* are not in backups/)
+})
+
 it('a backup of 0.4.0 is restored with the key `none`, with a warning', async () => {
   const restored = await backup(`restore ${OLD_BACKUP} --backup-key none --data-dir ${newFolder()}`)
   expect(restored).toMatchObject({ exit: 0, err: expect.stringContaining('warning: without --backup-key') })
