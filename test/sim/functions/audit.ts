@@ -51,7 +51,7 @@ export class Audit {
     if (parent !== undefined) this.#attempts.push({ request: parent, number, entries: Number.POSITIVE_INFINITY })
     world.count(`${run.workflow} ${graph.status}`)
     for (const { type } of history) world.count(type)
-    const facts = { runId: run.id, stop: stopOf(history) }
+    const facts = { runId: run.id, stop: stopOf(history), result: graph.result }
     const rounds = await this.#callRounds(graph, facts)
     const withdrawn = rounds.flatMap((round) => round.withdrawn)
     const calls = rounds.flatMap((round) => [...round.withdrawn, round])
@@ -111,7 +111,10 @@ export class Audit {
     const strayAttempts = (expected: Expected) =>
       [...this.#attemptProblems(facts.runId, input.round, { ...expected, withdrawn: [] })].length
     const advantage = old.problems.length - changed.problems.length || strayAttempts(old) - strayAttempts(changed)
-    return advantage > 0 ? changed : old
+    if (advantage !== 0) return advantage > 0 ? changed : old
+    // The versions may differ only in code that leaves no step, such as a condition that holds at once.
+    const hasResult = ({ ending }: Expected) => isEqual(ending, { result: facts.result, isOverruled: false })
+    return hasResult(changed) && !hasResult(old) ? changed : old
   }
 
   *#attemptProblems(runId: string, round: number, { work, withdrawn }: Round): Generator<string> {

@@ -10,6 +10,7 @@ import type { IndexedTurn } from './journals.js'
 
 export interface RunFacts {
   readonly runId: string
+  readonly result: unknown
   /** What has stopped the run from outside, and how many turns it had taken by then. */
   readonly stop: { readonly reason: 'cancel' | 'timeout'; readonly turns: number } | undefined
 }
