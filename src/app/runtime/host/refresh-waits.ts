@@ -40,18 +40,12 @@ export class RefreshWaits {
 
   async #isRefreshing(type: string): Promise<boolean> {
     const { definitions, ports, router } = this.#host
-    const { app, hosts, indexes } = router.directory
+    const { app, indexes } = router.directory
     const catalog = indexes.get(type)
     if (catalog === undefined) return false
     const definition = definitions.get(type)!
     const code = indexingCodeOf(this.#host, definition)
     const records = await readShardRecords(ports.db, { app, type, shards: definition.shards })
-    return records.some((record) => {
-      if (record?.indexes === undefined) return false
-      // Each self-managed host counts as a release, but the shards of one that is still running get no refresh.
-      const { release } = record.indexes.code
-      const isOfLiveHost = typeof release === 'string' && hosts.has(release)
-      return isRefreshing(record.indexes, catalog, isOfLiveHost ? { ...code, release } : code)
-    })
+    return records.some((record) => record?.indexes !== undefined && isRefreshing(record.indexes, catalog, code))
   }
 }

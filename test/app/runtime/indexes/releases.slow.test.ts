@@ -166,6 +166,15 @@ describe('across releases', () => {
     }),
   )
 
+  it('the first read has the values of a corrected migration if the earlier host has crashed', () =>
+    withSite(Auction, async (site) => {
+      await openAuctions(site.app, 40, 1)
+      await deploy(site, repriced(1))
+      site.host.crash()
+      const next = await site.cluster.host({ name: APP, entities: [repriced(1_000)], limits: SMALL_PAGES })
+      expect(await next.index(Auction, 'byPrice').count({ start: [1_000] })).toBe(40)
+    }))
+
   it('a long refresh does not keep an index from being read', () =>
     withSite(Auction, async ({ app, cluster }) => {
       await app.index(Auction, 'byPrice').ready()
