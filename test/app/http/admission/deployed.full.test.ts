@@ -1,10 +1,14 @@
 // Each template, deployed unchanged, under a bounded set of attacks. Visitors use different addresses of loopback.
 
+import { execFile } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { cpSync, readFileSync } from 'node:fs'
 import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { TEMPLATES, type TemplateName } from '../../../../cli/new/templates.js'
 import { createServer } from '../../../../examples/shop/server.js'
@@ -54,12 +58,29 @@ async function cli(line: string): Promise<string> {
 const deploy = (file: string, app: string) => cli(`deploy ${file} --app ${app} --min-healthy-time 0 --timeout 2m`)
 const statusOf = async (app: string) => (await readAppStatus(cluster.db, app, Date.now()))!
 
+/** The checkout lacks Better Auth, so this installs it into a copy of the backend. */
+async function deployAuction(): Promise<void> {
+  const source = join(root, TEMPLATES.auction.folder)
+  const { dependencies } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
+  const packages = ['better-auth', 'zod'].map((name) => `${name}@${dependencies[name]}`)
+  const project = new ProjectFolder()
+  try {
+    for (const folder of ['backend', 'lib'])
+      cpSync(join(source, folder), join(project.path, folder), { recursive: true })
+    project.write('package.json', JSON.stringify({ type: 'module' }))
+    await promisify(execFile)('npm', ['install', '--ignore-scripts', '--no-audit', ...packages], { cwd: project.path })
+    await cli(`env set auction BETTER_AUTH_SECRET=${randomUUID()}`)
+    await deploy(join(project.path, TEMPLATES.auction.entry), 'auction')
+  } finally {
+    project.remove()
+  }
+}
+
 /** How a template's page uses its app. */
 interface Site {
   readonly login?: (name: string) => [path: string, body: string]
-  /** These two do what a web framework would do beside the app. */
-  readonly cookie?: (name: string) => string
-  readonly prepare?: () => Promise<unknown>
+  /** Does for a new visitor what a web framework would do beside the app. */
+  readonly prepare?: (name: string) => Promise<unknown>
   readonly view: (user: string) => Target
   readonly command: (user: string) => Target
   /** A rejection by the entity itself, which also shows that the visitor is served. */
@@ -88,10 +109,13 @@ const SITES: Record<TemplateName, Site> = {
     command: (id) => ({ type: 'cart', id, name: 'setQuantity', args: '["mug", 1]' }),
   },
   auction: {
-    cookie: (name) => `auction=${name}.acme.token`,
-    prepare: () => cli('entity call auction/lamp@acme open "Lamp" 3600 --app auction --timeout 1m'),
-    view: () => ({ type: 'auction', id: 'lamp@acme', name: 'page' }),
-    command: () => ({ type: 'auction', id: 'lamp@acme', name: 'bid', args: '[1]' }),
+    login: (name) => [
+      '/api/auth/sign-up/email',
+      JSON.stringify({ name, market: name, email: `${name}@example.com`, password: 'going-going-gone' }),
+    ],
+    prepare: (market) => cli(`entity call auction/lamp@${market} open "Lamp" 3600 --app auction --timeout 1m`),
+    view: (market) => ({ type: 'auction', id: `lamp@${market}`, name: 'page' }),
+    command: (market) => ({ type: 'auction', id: `lamp@${market}`, name: 'bid', args: '[1]' }),
     rejection: 'TOO_LOW',
   },
 }
@@ -103,8 +127,10 @@ async function arrive(url: string, site: Site) {
   // The shop allows only letters in a name.
   const name = `guest${visitors}`.replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!)
   const response = site.login && (await new Visitor(url, { localAddress }).send('POST', ...site.login(name)))
-  const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? site.cookie?.(name) ?? ''
-  const { user = name } = (response?.statusCode === 200 ? await json(response) : {}) as { user?: string }
+  const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? ''
+  const body = (response?.statusCode === 200 ? await json(response) : {}) as { user?: unknown }
+  const user = typeof body.user === 'string' ? body.user : name
+  await site.prepare?.(name)
   return {
     visitor: new Visitor(url, { localAddress, headers: { cookie } }),
     view: site.view(user),
@@ -190,8 +216,8 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
   let url: string
 
   beforeAll(async () => {
-    await deploy(join(root, TEMPLATES[name].folder, TEMPLATES[name].entry), name)
-    await site.prepare?.()
+    if (name === 'auction') await deployAuction()
+    else await deploy(join(root, TEMPLATES[name].folder, TEMPLATES[name].entry), name)
     url = runner.urls.get(name)!
     if (hasGateway) return undefined
     const app = await createApp(cluster.db, { name })
