@@ -52,8 +52,8 @@ beforeAll(async () => {
 })
 afterAll(() => fixture.clear())
 
-it('a secret that is too short to be masked is refused', async () => {
-  expect(await setSecret('123')).toMatchObject({ exit: 2, err: expect.stringContaining('at least 4 characters') })
+it.each(['123', 'hunter2', 'postgres://shop:hunter2@db/shop'])('the short secret %s is refused', async (value) => {
+  expect(await setSecret(value)).toMatchObject({ exit: 2, err: expect.stringContaining('at least 12 characters') })
 })
 
 // Each test continues where the one before it ended.

@@ -24,7 +24,7 @@ function stringsInJson(text: string): string[] {
 }
 
 /** Returns the password of a connection string, as it is written there and decoded. */
-function passwordsInUrl(text: string): string[] {
+export function passwordsInUrl(text: string): string[] {
   const password = /^[a-z][\w+.:-]*:\/\/[^:/?#]*:([^/?#]+)@/i.exec(text)?.[1]
   return password === undefined ? [] : [...new Set([password, decodePercents(password)])]
 }

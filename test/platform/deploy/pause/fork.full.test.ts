@@ -12,7 +12,7 @@ import { ProjectFolder } from '../../../support/project-folder.js'
 
 const source = (provider: string) => `
 import { defineApp, workflow } from 'holdfast/app'
-const call = (what) => fetch('${provider}/' + what + '/' + process.env.KEY).then((response) => response.text())
+const call = (what) => fetch('${provider}/' + what + '/' + process.env.KEY.replace('-0123456789', '')).then((response) => response.text())
 await call('load')
 export const order = workflow('order', { shards: 1 }, async (ctx) => {
   const { runId } = ctx
@@ -61,7 +61,7 @@ beforeAll(async () => {
   production = `-e ${node.clientAddress} --timeout 1m`
   await cli(`env create-key ${path('key')}`)
   await startRunner(node.clientAddress)
-  await cli(`env set shop KEY --secret ${production}`, { input: 'live' })
+  await cli(`env set shop KEY --secret ${production}`, { input: 'live-0123456789' })
   await cli(`deploy ${file} --app shop --min-healthy-time 0 ${production}`)
   for (const id of ['a', 'b']) await cli(`workflow start order --id ${id} ${production}`)
   await node.stop()
@@ -103,7 +103,7 @@ it('a resume first shows what is due', async () => {
 })
 
 it('the resumed copy does the remaining work with its own secret', async () => {
-  await cli(`env set shop KEY --secret ${staging}`, { input: 'test' })
+  await cli(`env set shop KEY --secret ${staging}`, { input: 'test-0123456789' })
   await cli(`app resume shop --yes ${staging}`)
   await cli(`workflow result order/b ${staging}`)
   expect((await fetch(stagingUrl)).status).toBe(200)
