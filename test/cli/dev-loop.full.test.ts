@@ -18,7 +18,7 @@ import { CliHarness } from './harness.js'
 /** Longer than a runner waits for a heartbeat, and than a node keeps a silent connection. */
 const PAUSE_MS = 55_000
 
-const source = (version: string) => `import { entity, fn } from 'holdfast/app'
+const source = (version: string) => `import { defineApp, entity, fn } from 'holdfast/app'
 type Answer = { version: string; pid: number; attempt: number }
 export const work = fn('work', { timeout: '5s' }, async (ctx): Promise<Answer> => {
   const { attempt } = ctx
@@ -33,7 +33,8 @@ export const Alarm = entity('alarm', { initialState: () => ({}), events: {} }, {
     },
   },
   timers: { ring() { throw new Error('no bell') } },
-})`
+})
+export default defineApp({ permissions: ['read:key'] })`
 const LINES = { task: 3, command: 11 }
 
 const project = new ProjectFolder()
