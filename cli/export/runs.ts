@@ -17,10 +17,13 @@ import { graphOf } from '../../src/app/model/workflow/views/run-views.js'
 import { type LoadedRun, openStepList, PAGE_STEPS } from '../../src/app/runtime/storage/inspect/step-pages.js'
 import { isMissingRow } from '../../src/app/runtime/storage/journal-reader.js'
 import type { ValueStorage } from '../../src/app/runtime/storage/values/storage.js'
+import { inChunks } from '../../src/client/tables/reads.js'
 import type { Snapshot } from '../../src/client/transactions/types.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { readLogs } from './logs.js'
 import type { ExportLine } from './types.js'
+
+const CONCURRENT_RUNS = 16
 
 interface ExportedRun extends LoadedRun {
   /** The parts of the run that were no longer stored. */
@@ -41,16 +44,27 @@ export class RunExporter {
   }
 
   async *lines(shard: ShardKey): AsyncGenerator<ExportLine> {
+    for await (const runs of inChunks(this.#runs(shard), CONCURRENT_RUNS)) {
+      // Most runs have a single page of steps, so only the first pages are read concurrently.
+      const readers = runs.map((exported) => this.#steps(exported))
+      const firstSteps = await Promise.all(readers.map((reader) => reader.next()))
+      for (const [at, exported] of runs.entries()) {
+        // The steps come first, because the run's line says whether any of them have expired.
+        for (let step = firstSteps[at]!; !step.done; step = await readers[at]!.next())
+          yield ['steps', await this.#stepRecord(exported, step.value)]
+        yield ['runs', await this.#runRecord(exported)]
+      }
+    }
+  }
+
+  async *#runs(shard: ShardKey): AsyncGenerator<ExportedRun> {
     const definition = genericWorkflow(shard.type)
     for await (const item of readLogs(this.#snapshot, shard)) {
       if (item.kind !== 'end') continue
       const { key, tail } = item
       const { run } = new EntityMachine(definition, key, tail, appLimits).state as RunEntityState
       if (run === undefined) continue
-      const exported = { key, run, graph: graphOf(shard.type, key.id, run), expired: new Set<string>() }
-      // The steps come first, because the run's line says whether any of them have expired.
-      for await (const step of this.#steps(exported)) yield ['steps', await this.#stepRecord(exported, step)]
-      yield ['runs', await this.#runRecord(exported)]
+      yield { key, run, graph: graphOf(shard.type, key.id, run), expired: new Set<string>() }
     }
   }
 
