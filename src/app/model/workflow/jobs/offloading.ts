@@ -18,6 +18,7 @@ import {
   type ResultPage,
   STORED_BYTES_MIN,
 } from '../rows/large-values.js'
+import { addToPagesHash } from '../state/digest.js'
 import type { NodeState } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import { asKind, feedsCommand, isFinished, nodeAt, nodesOf, type RunState, VALUES_BYTES_MAX } from '../state/run.js'
@@ -79,8 +80,11 @@ export function recordOffload(ctx: RunContext, { node, value, pageBytes }: Offlo
       const { name } = nodeAt(requireRun(ctx), node)
       return ctx.emit('offloaded', { ...event, value: stored, bytes: sizeOf(name, stored) })
     }
-    const items = (value as ResultPage).results.map(([item]) => item)
-    ctx.emit('resultsOffloaded', { ...event, page: stored.$largeValue.key, items, bytes: pageBytes })
+    const { previous, results } = value as ResultPage
+    const items = results.map(([item]) => item)
+    const earlierHash = previous === null ? '0' : childrenOf(nodeAt(requireRun(ctx), node))!.pagesHash
+    const hashes = earlierHash === undefined ? {} : { pagesHash: addToPagesHash(earlierHash, results) }
+    ctx.emit('resultsOffloaded', { ...event, page: stored.$largeValue.key, items, bytes: pageBytes, ...hashes })
   })
 }
 

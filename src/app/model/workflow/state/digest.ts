@@ -1,7 +1,7 @@
 /** The hashes behind idempotency keys. Callers choose inputs, so a collision must be infeasible and not just unlikely. */
 import { hash } from 'node:crypto'
 import { encodeLargeValue } from '../../../../client/data/values.js'
-import { isLargeValue } from '../rows/large-values.js'
+import { isLargeValue, type ResultPage } from '../rows/large-values.js'
 
 /** 128 bits in hex. That is shorter than a UUID, which payment providers accept as a key. */
 const DIGEST_LENGTH = 32
@@ -25,6 +25,16 @@ export function hashOfValue(value: unknown): string {
 export function hashOfHeldValue(value: unknown): string {
   if (!isLargeValue(value)) return hashOfValue(value)
   // A reference's key ends with the hash of the stored value. `item` is set if it refers to one item of a stored list.
-  const { key, item = '' } = value.$largeValue
-  return `${key.at(-1)}${item}`
+  const { key, pagesHash, item = '' } = value.$largeValue
+  return `${pagesHash ?? key.at(-1)}${item}`
+}
+
+/**
+ * Adds some results of a map to the hash of its earlier ones. A sum does not depend on how they are divided into pages,
+ * which varies with the order in which children finish (AdHash, by Bellare and Micciancio).
+ */
+export function addToPagesHash(pagesHash: string, results: ResultPage['results']): string {
+  let sum = BigInt(`0x${pagesHash}`)
+  for (const [item, value] of results) sum += BigInt(`0x${hash('sha512', `${item} ${hashOfHeldValue(value)}`)}`)
+  return sum.toString(16)
 }

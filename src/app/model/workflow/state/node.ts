@@ -272,6 +272,8 @@ export interface Children {
    * undefined in `results`.
    */
   lastPage?: ValueKey
+  /** The hash of the results in all pages, unless 0.4.0 has stored one of them. */
+  pagesHash?: string
 }
 
 /** Uses `Object.assign`, because in V8 an object that starts with a spread gets a hidden class of its own. */

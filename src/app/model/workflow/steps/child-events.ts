@@ -6,12 +6,12 @@
  * changes the step's state, and reducers/reducers.ts then advances the run.
  */
 
-import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, StuckReport } from '../state/child-protocol.js'
 import type { ChildrenNode } from '../state/node.js'
 import type { RunState } from '../state/run.js'
 import type { NodeEvent, StepResult } from './action.js'
 import {
+  type AddedPage,
   addPage,
   type ChildResult,
   closeChild,
@@ -85,10 +85,7 @@ export const childEvents = {
     storeReport(run, node, item, null)
   },
   /** Some results of a map were stored outside the run, in a *page* with this key, to make room. */
-  resultsOffloaded(
-    node: ChildrenNode,
-    e: NodeEvent & { page: ValueKey; items: readonly number[]; bytes: number },
-  ): void {
+  resultsOffloaded(node: ChildrenNode, e: NodeEvent & AddedPage): void {
     addPage(node.children, e)
   },
 }

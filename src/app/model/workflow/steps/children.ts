@@ -49,6 +49,14 @@ export interface ChildResult extends SizedValue {
   readonly needsPages?: true
 }
 
+export interface AddedPage {
+  readonly page: ValueKey
+  readonly items: readonly number[]
+  readonly bytes: number
+  /** The hash of the results in this page and all earlier ones. */
+  readonly pagesHash?: string
+}
+
 /** Returns how the generated ids of a run's children begin. An earlier run with the same id has had another prefix. */
 export function childIdPrefixOf({ cause }: RunState): string {
   return CHILD_ID_PREFIX + digest('children', cause).slice(0, ID_LENGTHS.parent)
@@ -177,14 +185,12 @@ export function largeBytesOf(value: unknown): number {
 }
 
 /** Forgets the results that were stored in a page. `bytes` is their size. */
-export function addPage(
-  children: Children,
-  { page, items, bytes }: { page: ValueKey; items: readonly number[]; bytes: number },
-): void {
+export function addPage(children: Children, { page, items, bytes, pagesHash }: AddedPage): void {
   for (const item of items) children.results[item] = undefined
   children.bytes -= bytes
   children.largeBytes = (children.largeBytes ?? 0) + bytes
   children.lastPage = page
+  if (pagesHash !== undefined) children.pagesHash = pagesHash
 }
 
 /** Ends a running node once it has no open child, and will start no more. */
@@ -225,13 +231,22 @@ export function finishChildren(node: ChildrenNode, result: ChildResult, at: numb
   node.children.bytes = 0
   delete node.children.largeBytes
   delete node.children.lastPage
+  delete node.children.pagesHash
 }
 
 function collectedResults(node: ChildrenNode): SizedValue {
-  const { results, bytes, lastPage, largeBytes, total } = node.children
+  const { results, bytes, lastPage, pagesHash, largeBytes, total } = node.children
   // A size of 0 would mean that the node has no value, but a map of no items has one.
   if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: Math.max(bytes, 1) }
-  const value: LargeValue = { $largeValue: { key: [...lastPage], bytes: largeBytes!, length: total, isPaged: true } }
+  const value: LargeValue = {
+    $largeValue: {
+      key: [...lastPage],
+      bytes: largeBytes!,
+      length: total,
+      isPaged: true,
+      ...(pagesHash !== undefined && { pagesHash }),
+    },
+  }
   return { value, bytes: encode(value).length }
 }
 

@@ -42,6 +42,22 @@ const payFn = fn('pay-fn', { shards }, (ctx, what: string) => provide(ctx.idempo
 const brief = graph('brief', { shards, retention: '1s' }, (w, what: string) => what && w.run(charge, what))
 const list = task('list', () => (world.isRestored ? ['c', 'b', 'a', 'a'] : ['a', 'a', 'b']))
 const growingList = task('growing-list', () => (world.isRestored ? [LARGE, 'a', 'a'] : ['a', 'a']))
+/** After the restore, its runs finish in the opposite order. */
+const render = workflow('render', { shards }, async (ctx, [page, text]: [number, string]) => {
+  await ctx.sleep('wait', 100 * (world.isRestored ? 9 - page : 1 + page))
+  return `${world.isRestored ? text : 'a'}${page}`.repeat(50_000)
+})
+const print = task('print', (ctx, pages: string[]) => provide(ctx.idempotencyKey, pages[0]![0]!))
+const printing = (restoredText: string) =>
+  graph('flow', { shards }, (w) =>
+    w.run(
+      print,
+      w.map(
+        render,
+        upTo(8).map((page): [number, string] => [page, restoredText]),
+      ),
+    ),
+  )
 /** Its runs last until they are deleted, and one without an input charges nothing. */
 const order = workflow('order', { shards }, async (ctx, what: string) => what && ctx.run(charge, what))
 const byRunId = workflow('by-run-id', { shards }, (ctx, what: string) =>
@@ -238,6 +254,19 @@ export const REPEATED_STARTS: RestoreCase[] = [
     lost: invoke('flow'),
     charged: ['a', 'a', 'x'],
     ignored: ['a', 'a'],
+  },
+  {
+    title: "a graph's step that takes the large results of a map, which arrive in another order",
+    modules: [render, print, printing('a')],
+    lost: invoke('flow'),
+    charged: ['a'],
+  },
+  {
+    title: "a graph's step that takes the large results of a map, which have changed",
+    modules: [render, print, printing('b')],
+    lost: invoke('flow'),
+    charged: ['a', 'b'],
+    ignored: [],
   },
   {
     title: 'runs that commands start in another order',
