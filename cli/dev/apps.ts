@@ -23,7 +23,6 @@ import { type ConflictPolicy, ConflictPrompt } from './conflict-prompt.js'
 import { LogFilter } from './log-filter.js'
 import { SourceWatcher } from './source-watcher.js'
 import { deployWithStateChanges } from './state-changes.js'
-import { retryStuckFunctions } from './stuck-functions.js'
 
 /** Saving a file should not wait for long tasks. Interrupted ones run again with the new code. */
 const GRACE_MS = 1_000
@@ -133,8 +132,6 @@ function deployOnSave(
     for (const warning of activated.warnings) log(`warning: ${warning}`)
     log(describeActivation(deployment.app, activated))
     onDeployed()
-    const retried = await retryStuckFunctions(deployment, activated.manifest).catch(report)
-    for (const run of retried || []) log(`retrying ${run} with the new code`)
   })
   const watcher: SourceWatcher = new SourceWatcher(() => void redeploy())
   const prompt: ConflictPrompt = new ConflictPrompt({ policy: onConflict, input, onAnswer: () => void redeploy(), log })

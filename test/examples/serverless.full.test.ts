@@ -78,9 +78,8 @@ describe.sequential('holdfast dev with a file', () => {
     expect(err).toContain('Fix the code or roll it back, and the run goes on')
 
     save("ctx.sleep('nap', 1)")
-    // The search for stuck runs after release 3 may have found this one too.
-    await dev.until(/release 4 of maths is active.*retrying nap\/first with the new code/s)
-    expect(await cli('workflow result nap/first')).toMatchObject({ err: '', json: ['rested'] })
+    await dev.until(/release 4 of maths is active/)
+    await expect.poll(() => cli('workflow result nap/first')).toMatchObject({ err: '', json: ['rested'] })
     expect((await cli('workflow history pay/first')).out).not.toContain('retried')
   })
 
