@@ -27,12 +27,12 @@ const newUsers = table<User>()('users', {
 /** Writes to a table while two migrations, which are often interrupted, build and drop its indexes. */
 export class Users implements Workload {
   readonly #world: World
-  /** With few phone numbers, building their unique index usually fails. */
+  /** With two phone numbers, building their unique index usually fails. With a few, writers collide during the build. */
   readonly #phones: number
 
   constructor(world: World) {
     this.#world = world
-    this.#phones = world.random.pick([FEW_PHONES, 10_000])
+    this.#phones = world.random.pick([2, FEW_PHONES, 10_000])
   }
 
   async run(): Promise<unknown> {
