@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/client/buckets/download.ts
     text: |-
-      this.#snapshot!.getMany
+      key, head, snapshot)
     replacement: |-
-      this.#context.db.getMany
+      key, head, { getMany: context.db.getMany.bind(context.db), close: () => snapshot.close() })
