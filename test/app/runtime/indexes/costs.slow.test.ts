@@ -76,7 +76,8 @@ it('a page loads no entity, and reads the same rows however many entities there 
     await openAuctions(host, few)
     const costWithFew = await measurePage()
     for (let first = few; first < many; first += few) await openAuctions(host, few, first)
-    expect(costWithFew).toEqual({ loads: 0, gets: 0, rows: 21 + SHARDS })
+    // The one get is a new host's check whether the entries are being refreshed.
+    expect(costWithFew).toEqual({ loads: 0, gets: 1, rows: 21 + SHARDS })
     expect(await measurePage()).toEqual(costWithFew)
   }
   await cluster.run(scenario, { timeout: '1h' })
