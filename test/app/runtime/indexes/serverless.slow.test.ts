@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { withRebuilt } from '../../../../src/app/model/entity/indexes/catalog.js'
+import { BuildPacer } from '../../../../src/app/runtime/owner/indexes/pacer.js'
 import { updateCatalog } from '../../../../src/app/runtime/storage/indexes/catalog.js'
 import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
 import { SETTINGS } from '../../../sim/serverless/model.js'
@@ -52,4 +53,16 @@ it('a release with a higher version takes the shards first, and then completes i
     await openAuctions(app, 8)
     await platform.deploy(exporting(auction({ version: 2 })), { raiseVersion: true })
     expect(await prices(app)).toHaveLength(8)
+  }))
+
+it('a deploy warns if it ends before the refresh of an index', () =>
+  withRunner(async (platform) => {
+    await platform.deploy(exporting(Auction))
+    await openAuctions(await platform.addCaller(), 2)
+    await platform.untilAsleep()
+    // The delay stands for a type with many entities.
+    const reserve = vi.spyOn(BuildPacer.prototype, 'reserve').mockReturnValue(600_000)
+    onTestFinished(() => reserve.mockRestore())
+    const { warnings } = await platform.deploy(exporting(auction({ version: 2 })), { raiseVersion: true })
+    expect(warnings).toContainEqual(expect.stringMatching(/byPrice of auction is still being compared/))
   }))
