@@ -261,6 +261,9 @@ export class CallTracker {
     // When many calls time out together, or the client closes, each call that ends admits another that is about to fail
     // too. Sending such a write would needlessly make its outcome unknown.
     const isLate = this.#deps.clock.monotonicMs() >= call.deadlineAtMs
+    // Only a call that was queued has a timer to end it. Any other is late if the process has paused since its start.
+    if (isLate && !this.#deps.wheel.isArmed(call))
+      this.fail(call, new HoldfastError('DEADLINE_EXCEEDED', 'the deadline passed before the call was sent'))
     if (this.#isClosed || isLate) return
     // This is checked only now, because more writes may have been abandoned while this call was queued.
     const rejection = this.#checkAbandonedLimit(call.body)

@@ -74,6 +74,10 @@ export class HashedTimerWheel {
     if (this.#cancelTimer === null || slot < this.#timerSlot) this.#startTimer(slot)
   }
 
+  isArmed(timer: WheelTimer): boolean {
+    return timer.slot !== 0
+  }
+
   disarm(timer: WheelTimer): void {
     if (timer.slot <= 0) {
       timer.slot = 0
