@@ -143,7 +143,7 @@ async function setSecret(
   return [name]
 }
 
-/** An error that quotes a visitor's input masks any secret in it, and so confirms a correct guess. */
+/** A visitor can test guesses: if an error quotes their input as `[secret]`, they have guessed right. */
 function expectLongSecret(name: string, value: string): void {
   const short = [value, ...passwordsInUrl(value)].find(({ length }) => length < SECRET_LENGTH_MIN)
   if (short === undefined) return

@@ -17,7 +17,7 @@ import type { BucketKey } from './types.js'
 
 type Tuple = readonly TupleElement[]
 
-/** Each length costs a scan, and a prefix may come from a visitor's path with a thousand segments. */
+/** The longest bucket prefix that is looked for. Each possible length costs a scan, so it must be bounded. */
 const BUCKET_ELEMENTS_MAX = 16
 
 /** One way to read a prefix: as that of a bucket, followed by that of some of its values. */
