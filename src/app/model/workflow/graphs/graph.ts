@@ -73,6 +73,11 @@ export interface NodeSpec {
   readonly concurrency?: number
   /** The map drops the results of its children. */
   readonly collect?: false
+  /**
+   * For each item of a function's map, how many equal ones the round's earlier maps of the same workflow had. Trailing
+   * zeros are left out. The maps of graphs, and those that 0.4.0 has stored, lack it.
+   */
+  readonly earlierOccurrences?: readonly number[]
   /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
   readonly compensates?: number
   /** The concurrency and rate limits that must admit each attempt. */

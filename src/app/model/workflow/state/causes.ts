@@ -15,7 +15,7 @@ import { CHILD_ID_PREFIX, isEdge, type NodeInput } from '../graphs/graph.js'
 import type { ChildOptions, MapCause } from './child-protocol.js'
 import { digest, hashOfHeldValue } from './digest.js'
 import type { ActionNode, ChildrenNode, NodeState } from './node.js'
-import { functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
+import { asKind, functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
 
 /**
  * Caches, so that nothing is hashed twice. Many steps can take the same large value, and each item of a map needs the
@@ -115,21 +115,43 @@ export function childCauseOf(
   // `jobNumber` rises with each retry of the map. An item that starts for the first time uses 1 instead, so that its
   // cause does not depend on how often other items have failed.
   const attempt = item < children.next ? node.jobNumber : 1
-  if (spec.type !== 'map' || spec.compensates !== undefined || children.isOverridden)
+  const map = spec.type === 'map' ? mapWithListOf(run, node) : undefined
+  if (map === undefined || map.children.isOverridden)
     return { inheritedCause: digest('child', run.cause, node.cause, execution, attempt, item) }
-  const { roundCause, name } = node.leftBehind ?? { roundCause: roundCauseOf(run), name: node.name }
-  const mapCause = { roundCause, name, execution, attempt }
-  const list = inputValue(run, spec.inputs[0]!)
+  const mapCause = {
+    roundCause: node.leftBehind?.roundCause ?? roundCauseOf(run),
+    // A map can have several compensations, which their distance from it tells apart.
+    name: map === node ? mapNameOf(map) : digest('undo', mapNameOf(map), spec.target, node.number - map.number),
+    execution,
+    attempt,
+    earlierOccurrences: map.spec.earlierOccurrences?.[item] ?? 0,
+  }
+  const list = inputValue(run, map.spec.inputs[0]!)
   if (!Array.isArray(list)) return { mapCause }
   return { inheritedCause: itemCauseOf(mapCause, occurrencesIn(list, hashOfHeldValue)[item]!) }
+}
+
+/** A compensating map uses the list of the map that it undoes. */
+function mapWithListOf(run: RunState, node: ChildrenNode): ChildrenNode {
+  return node.spec.compensates === undefined ? node : asKind('children', undoneBy(run, node))
+}
+
+/**
+ * A function's maps of one workflow count as one long list, so that an item keeps its cause if it moves to another of
+ * them, as between the pages of a query. They therefore share a name, without the number of `bill#2`.
+ */
+function mapNameOf({ spec, leftBehind, name }: ChildrenNode): string {
+  if (spec.earlierOccurrences !== undefined) return spec.target
+  return leftBehind?.name ?? name
 }
 
 /**
  * The list of a map may come from a query. After a restore, that query may return other items, or another order. So an
  * item is identified by its value, which the child adds, and not by its index. `occurrence` tells equal items apart.
  */
-export function itemCauseOf({ roundCause, name, execution, attempt }: MapCause, occurrence: number): string {
-  return digest('item', roundCause, name, execution, attempt, occurrence)
+export function itemCauseOf(mapCause: MapCause, occurrence: number): string {
+  const { roundCause, name, execution, attempt, earlierOccurrences } = mapCause
+  return digest('item', roundCause, name, execution, attempt, earlierOccurrences + occurrence)
 }
 
 /** Returns for each item how many equal ones precede it: `[a, b, a]` gives 0, 0 and 1. */

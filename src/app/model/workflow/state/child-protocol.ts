@@ -90,12 +90,14 @@ export interface KeyOrigin {
  */
 export type ChildTag = number | { readonly node: number; readonly generatedId: string }
 
-/** What the causes of a map's items have in common. */
+/** What the cause of a map's item depends on, apart from the content of the list. */
 export interface MapCause {
   readonly roundCause: string
   readonly name: string
   readonly execution: number
   readonly attempt: number
+  /** How many equal items the earlier maps with this name had. */
+  readonly earlierOccurrences: number
 }
 
 export interface ChildOptions {

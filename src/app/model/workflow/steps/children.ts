@@ -71,6 +71,11 @@ export function generatedChildId(run: RunState, node: number, [item, attempt]: C
   return `${childIdPrefixOf(run)}${step}.${item}`
 }
 
+/** Whether `generatedChildId` has made this id. Those of scheduled runs have the same prefix. */
+export function isGeneratedChildId(id: string): boolean {
+  return id.startsWith(CHILD_ID_PREFIX) && /^[\da-f]+\.\d+$/.test(id.slice(CHILD_ID_PREFIX.length))
+}
+
 /** Returns the id that the workflow's code has chosen for a child, or else the generated one. */
 export function childId(run: RunState, node: number, child: Child): string {
   return run.nodes[node]?.spec.childId ?? generatedChildId(run, node, child)

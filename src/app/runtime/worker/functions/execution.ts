@@ -61,7 +61,7 @@ import { Publications } from './publications.js'
 import { atTime, parseStored } from './received-values.js'
 import { RoundUsage } from './round-usage.js'
 import { lostBranchOf, type Scope, Scopes } from './scopes.js'
-import { type DeliveredOutcome, StepCauses } from './step-causes.js'
+import { COUNTED_ITEMS_MAX, type DeliveredOutcome, StepCauses, withoutGeneratedId } from './step-causes.js'
 import { StepPromise } from './step-promise.js'
 import type { AskedStep, StepBody } from './step-target.js'
 import { TurnRandom } from './turn-random.js'
@@ -187,8 +187,8 @@ export class Execution implements ContextTarget {
   readonly #watcher: NondeterminismWatcher | null
   readonly #variables: CapturedVariables | null
   /**
-   * The warning that a step has read an idempotency key which could change after a restore (see `#withKeyCheck`). There
-   * is at most one per round, and the next live turn records it.
+   * The warning that an idempotency key could change after a restore (see `#withKeyCheck` and `#countItems`). There is
+   * at most one per round, and the next live turn records it.
    */
   #keyWarning: { readonly message: string; isRecorded: boolean } | null = null
   /** Null until the current turn draws a value. */
@@ -334,10 +334,12 @@ export class Execution implements ContextTarget {
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
     const scope = this.scopes.current
     if (compensated !== undefined) this.scopes.addCompensated(compensated, this.#open.get(compensated)?.scope ?? scope)
+    const items = partial.type === 'map' ? values[0] : undefined
     const spec: NodeSpec = {
       inputs: held.map((value) => ({ value })),
       ...partial,
       ...(scope.isNonCancellable && { isNonCancellable: true }),
+      ...(Array.isArray(items) && this.#countItems(partial.target, items)),
     }
     const bytes = bytesOf(name, spec)
     // These values are hashed, so that a replay can check that it asks for the same step.
@@ -480,6 +482,17 @@ export class Execution implements ContextTarget {
     this.#keyWarning ??= { message, isRecorded: false }
   }
 
+  /** A map whose items are not counted still gives each its own key, which then depends on the order of the maps. */
+  #countItems(workflow: string, items: readonly unknown[]): Pick<NodeSpec, 'earlierOccurrences'> {
+    if (this.causes.canCountItems) return { earlierOccurrences: this.causes.countItems(workflow, items) }
+    const problem = `the function has mapped ${COUNTED_ITEMS_MAX} items, so further ones may get other idempotency keys after a restore`
+    this.#keyWarning ??= {
+      message: `${problem}; divide them among child runs by a field that does not change, such as the tenant`,
+      isRecorded: false,
+    }
+    return {}
+  }
+
   #maybeRecordKeyWarning(): void {
     const warning = this.#keyWarning
     if (warning === null || warning.isRecorded || this.#recorded !== null) return
@@ -494,7 +507,8 @@ export class Execution implements ContextTarget {
   #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
     if (spec.type === 'step' && step.subject === undefined) return this.causes.fromHistory(step.name)
     const undone = spec.compensates === undefined ? undefined : this.#actions.steps[spec.compensates]?.cause
-    return this.causes.fromDescription(spec.type, step.baseName, step.subject, spec.childId, undone)
+    const subject = step.subject && withoutGeneratedId(step.subject, this.runId)
+    return this.causes.fromDescription(spec.type, step.baseName, subject, spec.childId, undone)
   }
 
   #runTurn(at: number, outcome: DeliveredOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {

@@ -129,6 +129,7 @@ export class JournaledExecution {
     const largeBytes = [...this.#loaded.values()].reduce((sum, bytes) => sum + bytes, 0)
     return (
       this.#execution.usage.bytes +
+      this.#execution.causes.bytes +
       Math.min(largeBytes, LARGE_VALUES_CACHE_SHARE * this.#ports.limits.executionBytesMax)
     )
   }

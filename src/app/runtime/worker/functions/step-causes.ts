@@ -1,7 +1,14 @@
 import type { JournalOutcome } from '../../../model/workflow/api/types.js'
 import type { ReadyOutcome } from '../../../model/workflow/jobs/function-protocol.js'
 import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/state/digest.js'
+import { isGeneratedChildId } from '../../../model/workflow/steps/children.js'
 import { type Reaction, shareOneJoin } from './step-promise.js'
+import { hashOf } from './value-hash.js'
+
+/** About what an entry of a `Map` with a short key takes in memory. */
+const ENTRY_BYTES = 80
+/** How many different items of maps a round remembers. */
+export const COUNTED_ITEMS_MAX = 500_000
 
 export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'encoded'> {
   /** A restart delivers this outcome for the second time. */
@@ -29,10 +36,30 @@ export class StepCauses {
   /** Whether the function has received anything but the run's own input, and so may see something else after a restore. */
   mayHistoryDiffer = false
   readonly #uses = new Map<string, number>()
+  /** How many items the round's maps had, by the hash of their workflow and value. */
+  readonly #itemCounts = new Map<string, number>()
   #history = ''
   /** The outcomes of the current join, which are not part of `#history` yet. */
   #unordered: string[] = []
   #lastReaction: Reaction | undefined
+
+  /** The memory that the items of maps take here, which the size of the journal does not bound. */
+  get bytes(): number {
+    return this.#itemCounts.size * ENTRY_BYTES
+  }
+
+  get canCountItems(): boolean {
+    return this.#itemCounts.size < COUNTED_ITEMS_MAX
+  }
+
+  /** Counts the items of a map, and returns its `NodeSpec.earlierOccurrences`. */
+  countItems(workflow: string, items: readonly unknown[]): number[] {
+    const hashes = Array.from(items, (item) => hashOf([workflow, item]))
+    const countOf = (hash: string) => this.#itemCounts.get(hash) ?? 0
+    const earlier = hashes.map(countOf)
+    for (const hash of hashes) this.#itemCounts.set(hash, countOf(hash) + 1)
+    return earlier.slice(0, earlier.findLastIndex((count) => count > 0) + 1)
+  }
 
   /** Returns the cause of a step with this description. Equal steps are numbered, so that each gets its own cause. */
   fromDescription(...parts: readonly (string | undefined)[]): string {
@@ -69,6 +96,14 @@ export class StepCauses {
     this.#history = digest(this.#history, ...this.#unordered.sort())
     this.#unordered = []
   }
+}
+
+/**
+ * Takes a child's generated id out of a subject, as in `{ subject: ctx.runId }`. The id of a map's child depends on the
+ * whole list, which may differ after a restore. The cause of the round identifies the child without it.
+ */
+export function withoutGeneratedId(subject: string, runId: string): string {
+  return isGeneratedChildId(runId) ? subject.replaceAll(runId, '#runId') : subject
 }
 
 /** Leaves out stack traces and the ids of updates, which differ although the outcome is the same. */

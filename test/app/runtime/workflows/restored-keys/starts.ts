@@ -63,6 +63,16 @@ const order = workflow('order', { shards }, async (ctx, what: string) => what &&
 const byRunId = workflow('by-run-id', { shards }, (ctx, what: string) =>
   ctx.step('charge', () => provide(ctx.runId, what)),
 )
+const oncePerRun = workflow('once-per-run', { shards }, (ctx, what: string) =>
+  ctx.step('charge', { subject: `invoice of ${ctx.runId}` }, charging(what)),
+)
+const refund = fn('refund', { shards }, (ctx, what: string) => provide(ctx.idempotencyKey, `refund ${what[0]}`))
+/** Bills a list in pages of two, each of which ends with `padding`. */
+const billingInPages = (padding: string[]) =>
+  workflow('flow', { shards }, async (ctx) => {
+    const customers = await ctx.run(list)
+    for (const from of [0, 2]) await ctx.map(payFn, [...customers.slice(from, from + 2), ...padding])
+  })
 const declined = workflow('declined', { shards }, async (ctx) => {
   await ctx.run(charge, 'a').compensate((undo) => undo.run(charge, 'refund'))
   throw new NonRetryableError('out of stock')
@@ -231,6 +241,70 @@ export const REPEATED_STARTS: RestoreCase[] = [
     charged: ['a', 'a', 'b', 'c'],
     ignored: ['a', 'a', 'b'],
   },
+  {
+    title: 'the items of maps that start in another order',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        for (const what of await ctx.step('list', arrivals)) await ctx.map(pay, [what, 'c'])
+      }),
+    ],
+    lost: invoke('flow'),
+    charged: ['a', 'b', 'c', 'c'],
+  },
+  {
+    title: 'items that move to the map of another page',
+    modules: [list, payFn, billingInPages([])],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c'],
+    ignored: ['a', 'a', 'b'],
+  },
+  {
+    title: 'items that move to the map of another page, which is stored apart',
+    modules: [list, payFn, billingInPages([LARGE])],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c', 'x', 'x'],
+    ignored: ['a', 'a', 'b', 'x', 'x'],
+  },
+  {
+    title: 'the items of a map that now follows a child of the same workflow',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        if (await ctx.step('check', () => world.isRestored)) await ctx.child(pay, 'b')
+        await ctx.map(pay, ['a'])
+      }),
+    ],
+    lost: invoke('flow'),
+    charged: ['a', 'b'],
+    ignored: ['a'],
+  },
+  {
+    title: "steps whose subject is the id of a map's child, if the list has changed",
+    modules: [list, oncePerRun, graph('flow', { shards }, (w) => w.map(oncePerRun, w.run(list)))],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c'],
+    ignored: ['a', 'a', 'b'],
+  },
+  ...Object.entries({
+    function: workflow('flow', { shards }, async (ctx) => {
+      await ctx.map(pay, await ctx.run(list)).compensate((undo) => undo.each(refund))
+      return ctx.waitForSignal('ship')
+    }),
+    graph: graph('flow', { shards }, (w) => {
+      const paid = w.map(pay, w.run(list))
+      w.compensate(paid).each(refund)
+      return w.waitForSignal('ship')
+    }),
+  }).map(([kind, flow]) => ({
+    title: `the compensations of a ${kind}'s map whose list has changed`,
+    modules: [list, refund, flow],
+    lost: inTurn(
+      (app) => app.start('flow', undefined, { id }),
+      wait(2_000),
+      (app) => app.getRun('flow', id).cancel(),
+    ),
+    charged: ['a', 'a', 'b', 'c', 'refund a', 'refund a', 'refund b', 'refund c'],
+    ignored: ['a', 'a', 'b', 'refund a', 'refund a', 'refund b'],
+  })),
   {
     title: 'the items of a list that is stored apart',
     modules: [payFn, workflow('flow', { shards }, (ctx) => ctx.map(payFn, ['a', 'a', LARGE]))],
@@ -452,6 +526,33 @@ export const REPEATED_STARTS: RestoreCase[] = [
 
 export const DIFFERENT_STARTS: RestoreCase[] = [
   { title: 'two generated ids', modules: [], lost: (app) => app.invoke(pay, 'a'), charged: ['a', 'a'] },
+  {
+    title: 'the items of equal maps, of their compensations, and of a retry',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        for (const _ of upTo(2)) await ctx.map(pay, ['a', 'a']).compensate((undo) => undo.each(pay))
+        throw new NonRetryableError('out of stock')
+      }),
+    ],
+    before: (app) => errorOf(invoke('flow')(app)),
+    lost: wait(0),
+    after: inTurn((app) => app.getRun('flow', id).retry(), wait(5_000)),
+    charged: upTo(16).map(() => 'a'),
+  },
+  {
+    title: 'the items of equal maps before and after a replay',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        await ctx.map(pay, ['a'])
+        await ctx.waitForSignal('next-month')
+        await ctx.map(pay, ['a'])
+      }),
+    ],
+    before: (app) => app.start('flow', undefined, { id }),
+    lost: wait(0),
+    after: inTurn((app) => app.getRun('flow', id).signal('next-month'), invoke('flow')),
+    charged: ['a', 'a'],
+  },
   {
     title: 'orders that get the same number from an entity',
     modules: [Till],
