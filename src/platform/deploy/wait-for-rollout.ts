@@ -4,7 +4,7 @@ import { hostLabel } from '../../app/model/entity/host-name.js'
 import type { IndexStatus } from '../../app/model/index-types.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
-import { describeBuild, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
+import { describeBuild, describeRefresh, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { ASSIGNMENT_LEASE_MS } from './assignment.js'
 import { describeFailure } from './failure.js'
@@ -90,9 +90,7 @@ function indexWarning(type: string, status: IndexStatus): string | null {
   if (!status.isCurrent) return null
   const index = `the index ${status.name} of ${type}`
   if (status.state !== 'ready') return `reads of ${index} fail until it is built: ${describeBuild(status)}`
-  if (!status.isRefreshing) return null
-  const problem = `${index} is still being compared with the migrated states, and has the earlier values meanwhile`
-  return `${problem}; if this release changes an indexed field of some entities, rebuild it in the console`
+  return status.isRefreshing ? describeRefresh(index) : null
 }
 
 /** A change of the environment goes on after its release was rolled back, because the rollback keeps the environment. */

@@ -2,6 +2,7 @@ import { isRefreshing } from '../../model/entity/indexes/progress.js'
 import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
 import type { HostServices } from '../owner/services.js'
 import type { LocalHost } from '../routing/router.js'
+import { describeRefresh } from '../storage/indexes/status.js'
 import { readShardRecords } from '../storage/inspect/lists.js'
 
 const WAIT_MS_MAX = 2_000
@@ -32,10 +33,12 @@ export class RefreshWaits {
   }
 
   async #poll(type: string): Promise<void> {
-    const { clock } = this.#host.ports
+    const { clock, logger } = this.#host.ports
     const untilMs = clock.monotonicMs() + WAIT_MS_MAX
-    while (clock.monotonicMs() < untilMs && (await this.#isRefreshing(type)))
+    while (await this.#isRefreshing(type)) {
+      if (clock.monotonicMs() >= untilMs) return logger.log('warn', describeRefresh(`each index of ${type}`))
       await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
+    }
   }
 
   async #isRefreshing(type: string): Promise<boolean> {

@@ -29,10 +29,10 @@ function repriced(factor: number) {
 
 const FailsForA1 = auction({ version: 2, migrations: { 1: (old: State) => (old.price === 1 ? JSON.parse('{') : old) } })
 
-const RepricesA9 = auction({
+const REPRICE_A9 = {
   version: 2,
   migrations: { 1: (old: State) => (old.price === 9 ? { ...old, price: 9_000 } : old) },
-})
+}
 
 /** Small pages make a refresh outlast many reads. */
 const SMALL_PAGES = { indexBuildPageEntities: 2 }
@@ -152,7 +152,7 @@ describe('across releases', () => {
 
   it.each<[string, (typeof Auction)[], number]>([
     ['a migration', [repriced(1_000)], 40],
-    ['a migration of one entity', [RepricesA9], 1],
+    ['a migration of one entity', [auction(REPRICE_A9)], 1],
     ['a corrected migration', [repriced(1), repriced(1_000)], 40],
     ['a rollback', [repriced(1_000), Auction], 0],
   ])('the first read after %s has the new values', (_, releases, expected) =>
@@ -183,6 +183,35 @@ describe('across releases', () => {
       expect(await next.index(Auction, 'byPrice').count()).toBe(1_000)
       expect(await next.index(Auction, 'byPrice').status()).toMatchObject({ isRefreshing: true })
     }))
+
+  describe('if a long refresh has not reached the only entity that a migration changes', () => {
+    // With one shard, a few hundred entities are enough for a long refresh.
+    const Before = auction({ shards: 1 })
+    const After = auction({ shards: 1, ...REPRICE_A9 })
+
+    async function startNext({ app, host, cluster }: Site) {
+      await app.index(Before, 'byPrice').ready()
+      await openAuctions(app, 500)
+      await host.close()
+      const next = await cluster.host({ name: APP, entities: [After], limits: { indexBuildPageEntities: 1 } })
+      const countRepriced = () => next.index(Before, 'byPrice').count({ start: [9_000] })
+      expect(await countRepriced()).toBe(0)
+      return { next, countRepriced }
+    }
+
+    it('the host warns that it serves the earlier values', () =>
+      withSite(Before, async (site) => {
+        const { next } = await startNext(site)
+        expect(next.logs).toContainEqual(expect.stringMatching(/^warn: each index of auction .* earlier values/))
+      }))
+
+    it('no read has its earlier value once a caller has used it', () =>
+      withSite(Before, async (site) => {
+        const { next, countRepriced } = await startNext(site)
+        await next.entity(Before, 'a9').query('price')
+        expect(await countRepriced().catch(({ code }) => code)).toBeOneOf([1, 'FAILED_PRECONDITION'])
+      }))
+  })
 
   it('a migration that changes no entry causes no rebuild', () =>
     withSite(Auction, async (site) => {

@@ -70,3 +70,9 @@ function statusOf(
     blockedBy,
   }
 }
+
+/** Returns the warning for an index that is read during a refresh. */
+export function describeRefresh(index: string): string {
+  const problem = `${index} is still being compared with the migrated states, and has the earlier values meanwhile`
+  return `${problem}; if this release changes an indexed field of some entities, rebuild it in the console`
+}
