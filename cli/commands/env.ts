@@ -10,7 +10,7 @@ import { encryptSecret, generateSecretsKey } from '../../src/platform/deploy/sec
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import { readRunners } from '../../src/platform/deploy/status.js'
 import type { DeployContext } from '../../src/platform/deploy/types.js'
-import { passwordsInUrl } from '../../src/platform/runner/node/secret-parts.js'
+import { describeGuessable, isGuessable } from '../../src/platform/runner/node/secret-parts.js'
 import { printWarnings, withDeployment } from '../admin/deployments.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
@@ -20,7 +20,6 @@ import { oneLine, table } from '../output/tables.js'
 import { inputOf, type Terminal, writeLine, writeResult } from '../output/terminal.js'
 
 const SECRET_BYTES_MAX = 16 * 1024
-const SECRET_LENGTH_MIN = 12
 
 export function envCommand(context: Context): Command {
   return commandGroup('env', {}, [
@@ -135,21 +134,12 @@ async function setSecret(
   }
   const publicKey = await publicKeyOf(deployment)
   const value = await readSecret(terminal)
-  expectLongSecret(name, value)
+  if (isGuessable(value)) throw new HoldfastError('INVALID_ARGUMENT', describeGuessable(name))
   const secret = await encryptSecret(publicKey, { app: deployment.app, name }, value)
   const check = new NewSecretCheck(deployment, { name, value })
   const warnings = await updateEnv(deployment, { [name]: { secret } }, (spec) => check.run(spec))
   printWarnings(terminal, [...check.warnings, ...warnings])
   return [name]
-}
-
-/** A visitor can test guesses: if an error quotes their input as `[secret]`, they have guessed right. */
-function expectLongSecret(name: string, value: string): void {
-  const short = [value, ...passwordsInUrl(value)].find(({ length }) => length < SECRET_LENGTH_MIN)
-  if (short === undefined) return
-  const what = short === value ? `the secret ${name}` : `the password in the secret ${name}`
-  const advice = `expected at least ${SECRET_LENGTH_MIN} characters, such as those of \`openssl rand -hex 16\``
-  throw new HoldfastError('INVALID_ARGUMENT', `${what} is short enough to be guessed; ${advice}`)
 }
 
 async function readSecret(terminal: Terminal): Promise<string> {

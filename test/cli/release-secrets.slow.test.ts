@@ -52,9 +52,12 @@ beforeAll(async () => {
 })
 afterAll(() => fixture.clear())
 
-it.each(['123', 'hunter2', 'postgres://shop:hunter2@db/shop'])('the short secret %s is refused', async (value) => {
-  expect(await setSecret(value)).toMatchObject({ exit: 2, err: expect.stringContaining('at least 12 characters') })
-})
+it.each(['123', 'hunter2', 'postgres://shop:hunter2@db/shop', '{"user":"shop","password":"hunter2"}'])(
+  'the short secret %s is refused',
+  async (value) => {
+    expect(await setSecret(value)).toMatchObject({ exit: 2, err: expect.stringContaining('at least 12 characters') })
+  },
+)
 
 // Each test continues where the one before it ended.
 describe('a deploy', () => {

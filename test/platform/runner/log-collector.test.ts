@@ -1,5 +1,6 @@
 import { format } from 'node:util'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { maskSecrets } from '../../../src/app/model/entity/masking.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type LogLine, sizeOfLine } from '../../../src/platform/deploy/logs.js'
 import { LogCollector } from '../../../src/platform/runner/node/log-collector.js'
@@ -71,6 +72,30 @@ it.each([
   const masked = logs.mask(format('shop 5432 %s %j %s', part, part, encodeURIComponent(part), { part }))
   expect(masked).toMatch(/^shop 5432 \[secret\]/)
   expect(masked).not.toContain('hidden')
+})
+
+const LOGIN = { host: 'db.internal.example', password: 'hunter2' }
+
+it.each([
+  ['a short secret', 'hunter2'],
+  ['a connection string', 'postgres://shop:hunter2@db/shop'],
+  ['JSON', JSON.stringify(LOGIN)],
+  ['indented JSON', JSON.stringify(LOGIN, null, 2)],
+  ['a connection string in JSON', '{"url":"redis://:hunter2@cache"}'],
+])('an error does not tell a correct guess of the short password in %s from a wrong one', (_, secret) => {
+  const { logs } = setUp()
+  logs.setSecrets([secret])
+  const answerTo = (guess: string) => {
+    const input = `${guess} ${secret.replace('hunter2', guess)}`
+    return maskSecrets(input, logs.maskedInErrors).replaceAll(guess, 'the guess')
+  }
+  expect(answerTo('hunter2')).toBe(answerTo('hunter3'))
+})
+
+it('an error masks the long strings of a JSON secret, and leaves its short words alone', () => {
+  const { logs } = setUp()
+  logs.setSecrets([JSON.stringify({ user: 'admin', password: 'f3a91c07d2b84e65' })])
+  expect(maskSecrets('ask an admin about f3a91c07d2b84e65', logs.maskedInErrors)).toBe('ask an admin about [secret]')
 })
 
 it('keeps 64 KiB per second of a flood, counts the rest, and still keeps a crash report', async () => {

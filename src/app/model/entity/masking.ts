@@ -3,9 +3,6 @@
 import { processWide } from '../../../common/base/process-wide.js'
 import { isEqualValue, isRecord } from './equality.js'
 
-/** Masking shorter strings would garble the log, and show by their context what they are. */
-export const MASKED_LENGTH_MIN = 4
-
 /** Keeps a deployed app's secrets out of the errors that it stores. Like the environment, they belong to the process. */
 const masked = processWide('maskedTexts', { texts: [] as readonly string[] })
 

@@ -29,14 +29,14 @@ export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource
   const env: Record<string, string> = isDevelopment
     ? { NODE_ENV: 'development', HOLDFAST_CHECK_REPLAY: '1' }
     : { NODE_ENV: 'production' }
-  const secrets: string[] = []
+  const secrets = new Map<string, string>()
   for (const [name, stored] of Object.entries(source.env)) {
     if ('value' in stored) env[name] = stored.value
     else if (secretsKey === undefined) {
       throw new HoldfastError('FAILED_PRECONDITION', `${name} is a secret; start the runner with --secrets-key`)
     } else {
       env[name] = await secretsKey.decrypt({ app, name }, stored.secret)
-      secrets.push(env[name])
+      secrets.set(name, env[name])
     }
   }
   if (isDevelopment) env.HOLDFAST_DEV = '1'

@@ -1,12 +1,14 @@
 import { inspect } from 'node:util'
-import { MASKED_LENGTH_MIN, maskSecrets } from '../../../app/model/entity/masking.js'
+import { maskSecrets } from '../../../app/model/entity/masking.js'
 import { coalesced } from '../../../app/runtime/base/timing.js'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
-import { partsOfSecret } from './secret-parts.js'
+import { isGuessable, partsOfSecret } from './secret-parts.js'
 
+/** Masking shorter strings would garble the log, and show by their context what they are. */
+const MASKED_LENGTH_MIN = 4
 const FLUSH_INTERVAL_MS = 250
 const BYTES_PER_SECOND = 64 * 1024
 /** Standard error may exceed the rate by this much, so that a flood on standard output cannot hide a crash report. */
@@ -34,6 +36,7 @@ interface LogCollectorDeps {
 export class LogCollector {
   readonly #deps: LogCollectorDeps
   readonly #partial: Record<StreamName, string> = { stdout: '', stderr: '' }
+  #maskedInErrors: readonly string[] = []
   #secrets: readonly string[] = []
   #pending: LogLine[] = []
   #pendingBytes = 0
@@ -50,15 +53,17 @@ export class LogCollector {
 
   /** Sets the values that `mask` hides. Each part and line of a value counts separately, as it may be printed that way. */
   setSecrets(values: readonly string[]): void {
-    const lines = values.flatMap(partsOfSecret).flatMap((part) => part.split(/\r?\n/))
-    this.#secrets = [...new Set(lines)]
-      .filter(({ length }) => length >= MASKED_LENGTH_MIN)
-      .flatMap(spellingsOf)
-      .sort((a, b) => b.length - a.length)
+    const parts = values.flatMap(partsOfSecret)
+    const lines = parts.flatMap(linesOf)
+    this.#secrets = maskedTextsOf(lines.filter(({ length }) => length >= MASKED_LENGTH_MIN))
+    const strongParts = parts.filter((part) => !isGuessable(part))
+    const strongLines = strongParts.flatMap(linesOf).filter((line) => !isGuessable(line.trim()))
+    this.#maskedInErrors = maskedTextsOf([...strongParts, ...strongLines])
   }
 
-  get maskedTexts(): readonly string[] {
-    return this.#secrets
+  /** The texts that the app's process masks in its errors. Visitors see those, so the guessable ones are left out. */
+  get maskedInErrors(): readonly string[] {
+    return this.#maskedInErrors
   }
 
   mask(text: string): string {
@@ -158,6 +163,15 @@ export class LogCollector {
       this.#dropped += count
     })
   })
+}
+
+function linesOf(text: string): string[] {
+  return text.split(/\r?\n/)
+}
+
+/** Longer texts come first, as they may contain shorter ones. */
+function maskedTextsOf(texts: readonly string[]): string[] {
+  return [...new Set(texts)].flatMap(spellingsOf).sort((a, b) => b.length - a.length)
 }
 
 /** Returns a text as it appears by itself, in JSON, in an object passed to `console.log`, and in a URL. */

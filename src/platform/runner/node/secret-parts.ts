@@ -1,6 +1,24 @@
 import { isUtf8 } from 'node:buffer'
 import { unescape as decodePercents } from 'node:querystring'
 
+const SECRET_LENGTH_MIN = 12
+const CREDENTIAL_FIELD = /(pass|password|passwd|passphrase|pwd|pin|secret|token|(api|access|private|secret)[_-]?key)$/i
+
+/**
+ * Whether a text is short, or has a short password in a URL or in JSON. Such a text must not be masked where a visitor
+ * can see it: if an error quotes their input as `[secret]`, they have guessed right.
+ */
+export function isGuessable(text: string): boolean {
+  const credentials = partsOfSecret(text).flatMap((part) => [...passwordsInUrl(part), ...credentialsInJson(part)])
+  return [text, ...credentials].some(({ length }) => length < SECRET_LENGTH_MIN)
+}
+
+/** Says what is wrong with a secret that `isGuessable`, and what to do. */
+export function describeGuessable(name: string): string {
+  const advice = `use at least ${SECRET_LENGTH_MIN} characters, such as those of \`openssl rand -hex 16\``
+  return `the secret ${name}, or a password in it, is short enough to be guessed; ${advice}`
+}
+
 /** Returns a secret, followed by the texts that an app gets by parsing it, and may then print by themselves. */
 export function partsOfSecret(secret: string): string[] {
   const parts = [...stringsInJson(secret), ...passwordsInUrl(secret), ...jsonInBase64(secret)]
@@ -8,13 +26,17 @@ export function partsOfSecret(secret: string): string[] {
   return [secret, ...parts.flatMap(partsOfSecret)]
 }
 
-/** Returns all string values, because the name of a field does not reliably say whether it is confidential. */
-function stringsInJson(text: string): string[] {
+function credentialsInJson(text: string): string[] {
+  return stringsInJson(text, (name) => CREDENTIAL_FIELD.test(name)).filter((value) => value !== '')
+}
+
+/** By default it returns all string values, because the name of a field does not reliably say whether it is confidential. */
+function stringsInJson(text: string, isWanted = (_name: string) => true): string[] {
   const strings: string[] = []
   try {
-    JSON.parse(text, (_name, value: unknown) => {
+    JSON.parse(text, (name, value: unknown) => {
       // JSON can contain a lone surrogate, which is replaced when it is printed, and which no URL can encode.
-      if (typeof value === 'string') strings.push(value.toWellFormed())
+      if (typeof value === 'string' && isWanted(name)) strings.push(value.toWellFormed())
       return value
     })
     return strings
@@ -24,7 +46,7 @@ function stringsInJson(text: string): string[] {
 }
 
 /** Returns the password of a connection string, as it is written there and decoded. */
-export function passwordsInUrl(text: string): string[] {
+function passwordsInUrl(text: string): string[] {
   const password = /^[a-z][\w+.:-]*:\/\/[^:/?#]*:([^/?#]+)@/i.exec(text)?.[1]
   return password === undefined ? [] : [...new Set([password, decodePercents(password)])]
 }
