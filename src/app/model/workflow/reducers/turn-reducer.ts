@@ -7,6 +7,7 @@
  * condition holds. A *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
+import { roundCauseOf } from '../state/causes.js'
 import { type NodeState, newNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, type FunctionState, functionNodeOf, nodeAt, undoneBy } from '../state/run.js'
@@ -138,6 +139,7 @@ function addSteps(
     const node = newNode(stored, { name, number, at })
     node.asked = { at, after, bytes }
     if (cause !== undefined && isActionNode(node)) node.cause = cause
+    if (node.kind === 'children' && spec.earlierOccurrences !== undefined) node.roundCause = roundCauseOf(run)
     indexOf(run).add(node)
     if (spec.compensates !== undefined) undoneBy(run, node).isCompensated = true
     else if (isRefused) noteRefusal(run, node, 'its branch had lost a race')

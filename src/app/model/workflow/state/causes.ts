@@ -119,9 +119,9 @@ export function childCauseOf(
   if (map === undefined || map.children.isOverridden)
     return { inheritedCause: digest('child', run.cause, node.cause, execution, attempt, item) }
   const mapCause = {
-    roundCause: node.leftBehind?.roundCause ?? roundCauseOf(run),
-    // A map can have several compensations, which their distance from it tells apart.
-    name: map === node ? mapNameOf(map) : digest('undo', mapNameOf(map), spec.target, node.number - map.number),
+    roundCause: map.roundCause ?? node.leftBehind?.roundCause ?? roundCauseOf(run),
+    name:
+      map === node ? mapNameOf(map) : digest('undo', mapNameOf(map), spec.target, earlierCompensationsOf(run, node)),
     execution,
     attempt,
     earlierOccurrences: map.spec.earlierOccurrences?.[item] ?? 0,
@@ -134,6 +134,17 @@ export function childCauseOf(
 /** A compensating map uses the list of the map that it undoes. */
 function mapWithListOf(run: RunState, node: ChildrenNode): ChildrenNode {
   return node.spec.compensates === undefined ? node : asKind('children', undoneBy(run, node))
+}
+
+/** Counts the compensations that were declared before this one, and undo the same map with the same workflow. */
+function earlierCompensationsOf(run: RunState, { spec, number }: ChildrenNode): number {
+  let count = 0
+  for (let earlier = spec.compensates! + 1; earlier < number; earlier++) {
+    // Other steps may have left the state, but a compensation stays as long as its map.
+    const other = run.nodes[earlier]?.spec
+    if (other?.target === spec.target && other.compensates === spec.compensates) count++
+  }
+  return count
 }
 
 /**

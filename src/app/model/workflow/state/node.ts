@@ -166,6 +166,11 @@ export interface ChildrenNode extends BaseAction {
   children: Children
   /** For a map that compensates another, the items that `missedLateResult` concerns. */
   lateItems?: number[]
+  /**
+   * For a map with `earlierOccurrences`, the cause of the round when the function asked for it. A restart that keeps the
+   * map thus changes no key of its remaining items, or of its compensations.
+   */
+  roundCause?: string
 }
 
 export interface WaitNode extends BaseNode {

@@ -306,6 +306,39 @@ export const REPEATED_STARTS: RestoreCase[] = [
     ignored: ['a', 'a', 'b', 'refund a', 'refund a', 'refund b'],
   })),
   {
+    title: 'the compensations of maps that are declared after another number of maps',
+    modules: [
+      list,
+      refund,
+      workflow('flow', { shards }, async (ctx) => {
+        const maps = (await ctx.run(list)).map((what) => ctx.map(pay, [what]))
+        await Promise.all(maps.map((map) => map.compensate((undo) => undo.each(refund))))
+        throw new NonRetryableError('out of stock')
+      }),
+    ],
+    lost: (app) => errorOf(invoke('flow')(app)),
+    charged: ['a', 'a', 'b', 'c', 'refund a', 'refund a', 'refund b', 'refund c'],
+    ignored: ['a', 'a', 'b', 'refund a', 'refund a', 'refund b'],
+  },
+  {
+    title: 'the compensations of a map that a lost restart has kept',
+    modules: [
+      refund,
+      workflow('flow', { shards }, async (ctx) => {
+        await ctx.map(pay, ['a']).compensate((undo) => undo.each(refund))
+        return ctx.waitForSignal('ship')
+      }),
+    ],
+    before: (app) => app.start('flow', undefined, { id }),
+    lost: inTurn(
+      (app) => app.getRun('flow', id).restart('ship'),
+      (app) => app.getRun('flow', id).cancel(),
+    ),
+    after: inTurn((app) => app.getRun('flow', id).cancel(), wait(2_000)),
+    charged: ['a', 'refund a'],
+    ignored: ['refund a'],
+  },
+  {
     title: 'the items of a list that is stored apart',
     modules: [payFn, workflow('flow', { shards }, (ctx) => ctx.map(payFn, ['a', 'a', LARGE]))],
     lost: invoke('flow'),
@@ -538,6 +571,22 @@ export const DIFFERENT_STARTS: RestoreCase[] = [
     lost: wait(0),
     after: inTurn((app) => app.getRun('flow', id).retry(), wait(5_000)),
     charged: upTo(16).map(() => 'a'),
+  },
+  {
+    title: 'two equal compensations of one map',
+    modules: [
+      refund,
+      workflow('flow', { shards }, async (ctx) => {
+        await ctx.map(pay, ['a']).compensate((undo) => {
+          undo.each(refund)
+          undo.each(refund)
+        })
+        throw new NonRetryableError('out of stock')
+      }),
+    ],
+    lost: wait(0),
+    after: (app) => errorOf(invoke('flow')(app)),
+    charged: ['a', 'refund a', 'refund a'],
   },
   {
     title: 'the items of equal maps before and after a replay',
