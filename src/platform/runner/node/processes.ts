@@ -239,10 +239,11 @@ export class NodeProcesses implements Processes {
     if (candidate !== undefined && secretsKey !== undefined) await expectNoSecrets(source, candidate, secretsKey)
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
-    logs.setSecrets([...secrets.values()])
     // The CLI refuses these, but that of 0.4.0 did not.
     for (const [name, value] of secrets)
       if (isGuessable(value)) logs.note('warn', `${describeGuessable(name)}. Until then, errors do not mask it`)
+    // This follows the warnings, in which a masked word would give away a secret such as `password`.
+    logs.setSecrets([...secrets.values()])
     const checked = job.kind === 'host' ? this.#checked.take(source) : undefined
     // A new process loads the library while the bundle is downloaded.
     const child = checked ?? this.#spares.take(env)
