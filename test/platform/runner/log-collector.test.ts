@@ -82,6 +82,10 @@ it.each([
   ['JSON', JSON.stringify(LOGIN)],
   ['indented JSON', JSON.stringify(LOGIN, null, 2)],
   ['a connection string in JSON', '{"url":"redis://:hunter2@cache"}'],
+  ['a query', 'jdbc:postgresql://db/shop?user=shop&password=hunter2&ssl=true'],
+  ['a list of properties', 'Server=db;User Id=shop;Password=hunter2;'],
+  ['an env file', 'DB_USER=shop\nDB_PASSWORD="hunter2"'],
+  ['a connection string in an env file', 'REGION=eu\nDB=postgres://shop:hunter2@db/shop'],
 ])('an error does not tell a correct guess of the short password in %s from a wrong one', (_, secret) => {
   const { logs } = setUp()
   logs.setSecrets([secret])
@@ -90,6 +94,28 @@ it.each([
     return maskSecrets(input, logs.maskedInErrors).replaceAll(guess, 'the guess')
   }
   expect(answerTo('hunter2')).toBe(answerTo('hunter3'))
+})
+
+const STRONG = 'f3a91c07d2b84e65'
+
+it.each([
+  ['percent-encoding', 'postgres://shop:p%40%24%24word@db/shop', 'p%40%24%24word'],
+  ['its line of JSON', JSON.stringify({ pin: 123456, key: STRONG }, null, 2), '  "pin": 123456,'],
+  ['its line of YAML', `password: hunter2\nkey: ${STRONG}`, 'password: hunter2'],
+])('an error does not mask a short password that only %s makes long', (_, secret, guess) => {
+  const { logs } = setUp()
+  logs.setSecrets([secret])
+  expect(maskSecrets(guess, logs.maskedInErrors)).toBe(guess)
+})
+
+it.each([
+  ['on another line', `redis://:hunter2@cache\n${STRONG}`],
+  ['in an env file', `DB_PASSWORD=hunter2\nAPI_KEY=${STRONG}`],
+  ['as the user of a URL', `https://${STRONG}:X@api.example.com`],
+])('an error masks a strong key that stands beside a short password, %s', (_, secret) => {
+  const { logs } = setUp()
+  logs.setSecrets([secret])
+  expect(maskSecrets(secret, logs.maskedInErrors)).not.toContain(STRONG)
 })
 
 it('an error masks the long strings of a JSON secret, and leaves its short words alone', () => {

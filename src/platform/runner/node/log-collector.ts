@@ -5,7 +5,7 @@ import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
-import { isGuessable, partsOfSecret } from './secret-parts.js'
+import { linesOf, partsOfSecret, strongTextsOf } from './secret-parts.js'
 
 /** Masking shorter strings would garble the log, and show by their context what they are. */
 const MASKED_LENGTH_MIN = 4
@@ -53,12 +53,9 @@ export class LogCollector {
 
   /** Sets the values that `mask` hides. Each part and line of a value counts separately, as it may be printed that way. */
   setSecrets(values: readonly string[]): void {
-    const parts = values.flatMap(partsOfSecret)
-    const lines = parts.flatMap(linesOf)
+    const lines = values.flatMap(partsOfSecret).flatMap(linesOf)
     this.#secrets = maskedTextsOf(lines.filter(({ length }) => length >= MASKED_LENGTH_MIN))
-    const strongParts = parts.filter((part) => !isGuessable(part))
-    const strongLines = strongParts.flatMap(linesOf).filter((line) => !isGuessable(line.trim()))
-    this.#maskedInErrors = maskedTextsOf([...strongParts, ...strongLines])
+    this.#maskedInErrors = maskedTextsOf(values.flatMap(strongTextsOf))
   }
 
   /** The texts that the app's process masks in its errors. Visitors see those, so the guessable ones are left out. */
@@ -163,10 +160,6 @@ export class LogCollector {
       this.#dropped += count
     })
   })
-}
-
-function linesOf(text: string): string[] {
-  return text.split(/\r?\n/)
 }
 
 /** Longer texts come first, as they may contain shorter ones. */
