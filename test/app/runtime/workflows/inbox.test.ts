@@ -84,7 +84,9 @@ describe('signals', () => {
         await ctx.sleep('busy', '2s')
         let votes = 0
         ctx.onSignal('vote', () => votes++)
-        return ctx.condition(() => votes === 5, { timeout: 0 })
+        const hasQuorum = await ctx.condition(() => votes === 5, { timeout: 0 })
+        // A function that ended here would be offered the remaining signals in any case.
+        return ctx.step('announce', () => hasQuorum)
       },
       async ({ run }) => {
         for (let vote = 0; vote < 5; vote++) await run.signal('vote')
