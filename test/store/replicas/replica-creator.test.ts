@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { overlaps } from '../../../src/common/base/span.js'
 import type { Message } from '../../../src/store/raft/types.js'
 import { ReplicaCreator } from '../../../src/store/replicas/background/membership/replica-creator.js'
 import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
+import { ReplicaMap } from '../../../src/store/replicas/node/index/replica-map.js'
 import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { k } from './requests.js'
@@ -22,22 +23,28 @@ const descriptor: Descriptor = {
   nextReplica: id(9),
 }
 
-function replicaOf(of: number, options: { id: number; hasState: boolean; from?: string; to?: string }): Replica {
+function replicaOf(
+  of: number,
+  options: { id: number; hasState: boolean; from?: string; to?: string; generation?: number },
+): Replica {
   const span = { start: k(options.from ?? 'a'), end: k(options.to ?? 'm') }
   const fake = {
     range: of,
     ...options,
+    descriptor: { span, generation: options.generation ?? 1 },
     placedBy: null,
     uncommittedSplits: () => [],
-    catchUpTo: () => false,
-    overlaps: (other: Descriptor['span']) => overlaps(span, other),
+    catchUpTo: vi.fn(() => false),
+    overlaps: vi.fn((other: Descriptor['span']) => overlaps(span, other)),
   }
   return fake as unknown as Replica
 }
 
 /** `isSkipped`: this node has skipped the split that created the range. */
 function node(lowest = 0, isSkipped = false) {
-  const replicas = new Map<RangeId, Replica>()
+  const replicas = new ReplicaMap()
+  // The fake replicas have no Raft core whose role could be counted.
+  replicas.counters.update = () => {}
   const sent: PeerMessage[] = []
   const created: number[] = []
   const voters: number[] = []
@@ -144,6 +151,31 @@ describe('a node without the requested replica', () => {
   })
 })
 
+describe('a node that has yet to apply the split which created the range', () => {
+  it('examines only the parent, however many replicas it has', () => {
+    const { place, replicas } = node()
+    for (let of = 100; of < 200; of++)
+      replicas.set(of as RangeId, replicaOf(of, { id: 1, hasState: true, from: `k${of}`, to: `k${of + 1}` }))
+    place(1, null, { ...descriptor, span: { start: k('k150x'), end: k('k151') } })
+    const examined = [...replicas.values()].filter((each) => vi.mocked(each.overlaps).mock.calls.length > 0)
+    expect(examined.map((each) => each.range)).toEqual([150])
+  })
+
+  it.each([
+    ['has applied its merge', { to: 'z', generation: 5 }, 'p'],
+    ['has not applied its merge', { to: 'm', generation: 2 }, 'c'],
+  ])('lets a parent that %s catch up, beside a replica of the absorbed range', (_, state, childStart) => {
+    const { place, replicas } = node()
+    const parent = replicaOf(7, { id: 1, hasState: true, ...state })
+    replicas.set(parent.range, parent)
+    replicas.set(8 as RangeId, replicaOf(8, { id: 1, hasState: true, from: 'm', to: 'z', generation: 4 }))
+    const lastMerge = { range: parent.range, generation: 5 as Generation }
+    const span = { start: k(childStart), end: k('z') }
+    place(1, null, { ...descriptor, span, generation: 6 as Generation, lastMerge })
+    expect(parent.catchUpTo).toHaveBeenCalledOnce()
+  })
+})
+
 describe('a node that skipped the split which created the range', () => {
   it('also reports the missing replica to candidates, as there may be too few voters without it', () => {
     const { append, sent } = node(0, true)
@@ -164,7 +196,7 @@ describe('a node that skipped the split which created the range', () => {
     replicas.set(7 as RangeId, replicaOf(7, { id: 1, hasState: true }))
     place(1, null)
     expect([voters, sent]).toEqual([[], []])
-    replicas.clear()
+    replicas.delete(7 as RangeId)
     place(1, null, { ...descriptor, span: { start: k('x'), end: null } })
     expect([voters, sent]).toEqual([[], [expect.objectContaining({ type: 'vacant' })]])
   })

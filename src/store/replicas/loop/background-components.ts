@@ -30,6 +30,7 @@ import { type JobScheduler, type PeriodicJob, scanIntervalFactor } from '../base
 import type { DiskSpace } from '../node/disk-space.js'
 import type { MetaIndex } from '../node/index/meta-index.js'
 import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
+import type { ReplicaMap } from '../node/index/replica-map.js'
 import { PERIOD_TICKS, type RecentReplicas } from '../node/quiescence/recent-replicas.js'
 import type { ReplicaFactory } from '../node/state/factory.js'
 import { ReplicaLifecycle } from '../node/state/lifecycle.js'
@@ -41,7 +42,7 @@ import { Expirer } from '../requests/ttl/expirer.js'
 
 export interface BackgroundDeps {
   readonly self: NodeInfo
-  readonly replicas: Map<RangeId, Replica>
+  readonly replicas: ReplicaMap
   readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
   readonly wal: Wal

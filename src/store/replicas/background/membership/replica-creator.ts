@@ -3,11 +3,12 @@ import type { Generation, NodeId, RangeId, ReplicaId } from '../../../../common/
 import { type Random, randomBelow } from '../../../../common/base/ports.js'
 import type { Message } from '../../../raft/types.js'
 import type { InviteMessage, PeerMessage, PlaceMessage } from '../../base/ports.js'
+import type { ReplicaMap } from '../../node/index/replica-map.js'
 import type { Replica } from '../../replica/replica.js'
 import type { SkippedSplits } from './skipped-splits.js'
 
 export interface ReplicaCreatorDeps {
-  readonly replicas: ReadonlyMap<RangeId, Replica>
+  readonly replicas: Pick<ReplicaMap, 'get' | 'has' | 'values' | 'overlapping'>
   readonly random: Random
   /** Whether the range is known to have been merged into another. */
   isAbsorbed(range: Descriptor): boolean
@@ -128,8 +129,9 @@ export class ReplicaCreator {
    * The exception is an empty voter of a later generation. It cannot be an ancestor, and may be a child whose other
    * replicas will exist only once this range has a quorum again.
    */
-  #overlapsLocalReplica({ span, generation }: Descriptor): boolean {
-    for (const other of this.#deps.replicas.values()) {
+  #overlapsLocalReplica(descriptor: Descriptor): boolean {
+    const { span, generation } = descriptor
+    for (const other of this.#possibleAncestorsOf(descriptor)) {
       if (other.overlaps(span) && !isEmptySuccessor(other, generation)) return true
     }
     return false
@@ -139,11 +141,28 @@ export class ReplicaCreator {
    * Lets a local parent apply the split that has created this range. The range's existence proves that the entry is
    * committed, and the parent may have no quorum from which to learn that.
    */
-  #commitSplitOf({ range, span }: Descriptor): void {
-    for (const parent of this.#deps.replicas.values()) {
+  #commitSplitOf(descriptor: Descriptor): void {
+    const { range, span } = descriptor
+    for (const parent of this.#possibleAncestorsOf(descriptor)) {
       if (!parent.hasState || !parent.overlaps(span)) continue
       parent.catchUpTo(parent.uncommittedSplits().filter(({ child }) => child === range))
     }
+  }
+
+  /**
+   * Returns the replicas that hold the range's keys here, or all replicas if the index finds none.
+   *
+   * A node that lags behind many splits gets a `place` for each missing range after every heartbeat. If it visited all
+   * replicas each time, it would never catch up. A replica from before the range's last merge is passed over, because it
+   * could hide the one that has absorbed it.
+   */
+  #possibleAncestorsOf({ span, generation, lastMerge }: Descriptor): Iterable<Replica> {
+    const { replicas } = this.#deps
+    const generationMin = lastMerge?.generation ?? 0
+    const holdsKeys = (replica: Replica) =>
+      replica.hasState && replica.descriptor.generation >= generationMin && !isEmptySuccessor(replica, generation)
+    const holders = replicas.overlapping(span, Number.POSITIVE_INFINITY, holdsKeys)
+    return holders.length > 0 ? holders : replicas.values()
   }
 
   #nonceOf(descriptor: Descriptor): number {
