@@ -23,6 +23,8 @@ const EXPECTED_LINES = [
   // `Mirror.audit` decides whether the faults explain this.
   /^error: consumer mirror missed/,
 ]
+/** Faults can make the refresh after a migration take longer than a host waits for it. */
+const SLOW_REFRESH_LINE = /^warn: each index of item is still being compared with the migrated states/
 
 /**
  * Adapts a seed's plan. The offset of a consumer does not fit into the smallest rows. Hosts get fewer random faults,
@@ -81,7 +83,8 @@ export class CatalogWorkload implements SimulatedWorkload {
     await this.#mirror.audit(app, history)
     const { nextId, indexes } = readCatalog(world.cluster)
     world.count('indexes purged', nextId - 1 - indexes.length)
-    await fleet.finish(this.#db, EXPECTED_LINES)
+    const hasMigrated = this.#releases.all.some(({ version }) => version > 1)
+    await fleet.finish(this.#db, hasMigrated ? [...EXPECTED_LINES, SLOW_REFRESH_LINE] : EXPECTED_LINES)
   }
 
   /** Callers may run any release, also one whose indexes are being dropped. */
