@@ -152,11 +152,15 @@ describe('a node without the requested replica', () => {
 })
 
 describe('a node that has yet to apply the split which created the range', () => {
-  it('examines only the parent, however many replicas it has', () => {
+  it.each([
+    ['splits', {}],
+    ['a merge and splits', { lastMerge: { range: 150 as RangeId, generation: 2 as Generation } }],
+  ])('examines only the parent that has missed %s, however many replicas it has', (_, ancestry) => {
     const { place, replicas } = node()
     for (let of = 100; of < 200; of++)
       replicas.set(of as RangeId, replicaOf(of, { id: 1, hasState: true, from: `k${of}`, to: `k${of + 1}` }))
-    place(1, null, { ...descriptor, span: { start: k('k150x'), end: k('k151') } })
+    const span = { start: k('k150x'), end: k('k151') }
+    place(1, null, { ...descriptor, ...ancestry, span, generation: 3 as Generation })
     const examined = [...replicas.values()].filter((each) => vi.mocked(each.overlaps).mock.calls.length > 0)
     expect(examined.map((each) => each.range)).toEqual([150])
   })
@@ -172,6 +176,17 @@ describe('a node that has yet to apply the split which created the range', () =>
     const lastMerge = { range: parent.range, generation: 5 as Generation }
     const span = { start: k(childStart), end: k('z') }
     place(1, null, { ...descriptor, span, generation: 6 as Generation, lastMerge })
+    expect(parent.catchUpTo).toHaveBeenCalledOnce()
+  })
+
+  it('lets the parent catch up after a delayed message, beside a range that was split off since', () => {
+    const { place, replicas } = node()
+    const parent = replicaOf(7, { id: 1, hasState: true, to: 'r' })
+    replicas.set(parent.range, parent)
+    replicas.set(8 as RangeId, replicaOf(8, { id: 1, hasState: true, from: 's', to: 'z', generation: 4 }))
+    const generation = 3 as Generation
+    const lastMerge = { range: descriptor.range, generation }
+    place(1, null, { ...descriptor, span: { start: k('l'), end: k('z') }, generation, lastMerge })
     expect(parent.catchUpTo).toHaveBeenCalledOnce()
   })
 })

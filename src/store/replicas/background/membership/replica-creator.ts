@@ -114,11 +114,17 @@ export class ReplicaCreator {
   }
 
   #mayCreate(descriptor: Descriptor): boolean {
-    if (this.#deps.isAbsorbed(descriptor) || this.#overlapsLocalReplica(descriptor)) return false
+    if (this.#deps.isAbsorbed(descriptor)) return false
     // A local replica that has yet to apply a merge does not overlap the ranges that it will split off afterwards.
-    const { lastMerge } = descriptor
-    const merger = lastMerge && this.#deps.replicas.get(lastMerge.range)
-    return merger === undefined || merger.descriptor.generation >= lastMerge!.generation
+    if (this.#laggingMergerOf(descriptor) !== null) return false
+    return !this.#overlapsLocalReplica(descriptor)
+  }
+
+  /** Returns the local replica that has yet to apply the last merge in the range's ancestry. */
+  #laggingMergerOf({ lastMerge }: Descriptor): Replica | null {
+    if (lastMerge === undefined) return null
+    const merger = this.#deps.replicas.get(lastMerge.range)
+    return merger !== undefined && merger.descriptor.generation < lastMerge.generation ? merger : null
   }
 
   /**
@@ -129,12 +135,12 @@ export class ReplicaCreator {
    * The exception is an empty voter of a later generation. It cannot be an ancestor, and may be a child whose other
    * replicas will exist only once this range has a quorum again.
    */
-  #overlapsLocalReplica(descriptor: Descriptor): boolean {
-    const { span, generation } = descriptor
-    for (const other of this.#possibleAncestorsOf(descriptor)) {
-      if (other.overlaps(span) && !isEmptySuccessor(other, generation)) return true
-    }
-    return false
+  #overlapsLocalReplica({ span, generation }: Descriptor): boolean {
+    const { replicas } = this.#deps
+    const coversKeys = (other: Replica) => other.overlaps(span) && !isEmptySuccessor(other, generation)
+    const indexed = replicas.overlapping(span, Number.POSITIVE_INFINITY, () => true)
+    // After a merge, the index can miss a replica.
+    return indexed.some(coversKeys) || [...replicas.values()].some(coversKeys)
   }
 
   /**
@@ -150,19 +156,23 @@ export class ReplicaCreator {
   }
 
   /**
-   * Returns the replicas that hold the range's keys here, or all replicas if the index finds none.
+   * Returns the replicas that hold the range's keys here, or all replicas if the index finds no ancestor.
    *
    * A node that lags behind many splits gets a `place` for each missing range after every heartbeat. If it visited all
    * replicas each time, it would never catch up. A replica from before the range's last merge is passed over, because it
    * could hide the one that has absorbed it.
    */
-  #possibleAncestorsOf({ span, generation, lastMerge }: Descriptor): Iterable<Replica> {
+  #possibleAncestorsOf(descriptor: Descriptor): Iterable<Replica> {
     const { replicas } = this.#deps
+    const { span, generation, lastMerge } = descriptor
+    const merger = this.#laggingMergerOf(descriptor)
+    if (merger?.hasState)
+      return new Set([merger, ...replicas.overlapping(span, Number.POSITIVE_INFINITY, ({ hasState }) => hasState)])
     const generationMin = lastMerge?.generation ?? 0
-    const holdsKeys = (replica: Replica) =>
-      replica.hasState && replica.descriptor.generation >= generationMin && !isEmptySuccessor(replica, generation)
+    const holdsKeys = (replica: Replica) => replica.hasState && replica.descriptor.generation >= generationMin
     const holders = replicas.overlapping(span, Number.POSITIVE_INFINITY, holdsKeys)
-    return holders.length > 0 ? holders : replicas.values()
+    const hasAncestor = holders.some((holder) => holder.descriptor.generation < generation)
+    return hasAncestor ? holders : replicas.values()
   }
 
   #nonceOf(descriptor: Descriptor): number {
