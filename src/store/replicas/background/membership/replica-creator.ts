@@ -120,7 +120,7 @@ export class ReplicaCreator {
     return !this.#overlapsLocalReplica(descriptor)
   }
 
-  /** Returns the local replica that has yet to apply the last merge in the range's ancestry. */
+  /** Returns the local replica of the left-hand range of `lastMerge`, if it has not applied that merge yet. */
   #laggingMergerOf({ lastMerge }: Descriptor): Replica | null {
     if (lastMerge === undefined) return null
     const merger = this.#deps.replicas.get(lastMerge.range)
