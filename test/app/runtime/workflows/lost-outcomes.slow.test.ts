@@ -10,15 +10,20 @@ const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('no
 
 describe('a signal that comes after its wait has lost a race', () => {
   /** The signals come after 5 and 8 seconds, and so before the function waits again. */
-  function run(first: Part, check: (outcome: Promise<unknown>) => Promise<void>) {
-    const waits = workflow('waits', async (ctx, _: unknown) => (await first(ctx)) ?? ctx.waitForSignal('go'))
+  function run(first: Part, check: (outcome: { result: unknown; warnings: readonly string[] }) => void) {
+    const waits = workflow('waits', async (ctx, round: unknown) => {
+      if (round === 'next') return ctx.waitForSignal('go')
+      return (await first(ctx)) ?? ctx.waitForSignal('go')
+    })
     return withHost([waits, echo, fail], async ({ app, cluster }) => {
       const started = await app.start(waits, null)
       await cluster.clock.sleep('5s')
       await started.signal('go', 'first')
       await cluster.clock.sleep('3s')
       await started.signal('go', 'second')
-      await check(started.result())
+      const result = await started.result()
+      const { warnings = [] } = await started.graph()
+      check({ result, warnings })
     })
   }
   const thenSleep =
@@ -46,10 +51,49 @@ describe('a signal that comes after its wait has lost a race', () => {
         await Promise.race([ctx.waitForSignal('go'), step])
       }),
     ],
-    ['a timer, before continueAsNew', (ctx) => loses(ctx).then(() => ctx.continueAsNew(null))],
-  ])('makes the run stuck if the winner was %s', (_, first) =>
-    run(first, async (outcome) => expect(await errorOf(outcome)).toMatch(/^STUCK.*signal go went to an earlier wait/)),
+    ['a timer, before continueAsNew', (ctx) => loses(ctx).then(() => ctx.continueAsNew('next'))],
+  ])('is a warning if the winner was %s', (_, first) =>
+    run(first, (outcome) =>
+      expect(outcome).toEqual({
+        result: 'second',
+        warnings: [expect.stringContaining('signal go went to an earlier wait')],
+      }),
+    ),
   )
+
+  it('reaches a function that awaits the loser after its next wait', () =>
+    run(
+      async (ctx) => {
+        const loser = ctx.waitForSignal('go')
+        await Promise.race([loser, ctx.sleep('limit', '1s')])
+        await ctx.sleep('work', '10s')
+        const next = await ctx.waitForSignal('go')
+        return [await loser, next]
+      },
+      ({ result }) => expect(result).toEqual(['first', 'second']),
+    ))
+
+  it('is a warning at continueAsNew if nothing has awaited the wait', () =>
+    run(
+      async (ctx) => {
+        void ctx.waitForSignal('go')
+        await ctx.sleep('work', '10s')
+        return ctx.continueAsNew('next')
+      },
+      (outcome) =>
+        expect(outcome).toEqual({ result: 'second', warnings: [expect.stringContaining('nothing has awaited')] }),
+    ))
+
+  it('is not passed on to a successor', () => {
+    const returns = workflow('returns', (ctx, input: string) => loses(ctx).then(() => input))
+    return withHost([returns], async ({ app, cluster }) => {
+      await app.start(returns, 'first run', { id: 'a' })
+      await cluster.clock.sleep('5s')
+      await app.start(returns, 'successor', { id: 'a', reuseId: 'ifEnded', signal: { name: 'go', data: 1 } })
+      await cluster.clock.sleep('30s')
+      expect(await app.getRun(returns, 'a').result()).toBe('first run')
+    })
+  })
 
   const losesAnd =
     (use: (wait: Promise<unknown>, ctx: WorkflowContext) => unknown, when: 'before' | 'after'): Part =>
@@ -67,7 +111,9 @@ describe('a signal that comes after its wait has lost a race', () => {
     ['wins another race', losesAnd((wait, ctx) => Promise.race([wait, ctx.sleep('again', '1h')]), 'before')],
     ['has a callback', losesAnd((wait) => void wait.then(() => {}), 'before')],
     ['was part of Promise.all', thenSleep((ctx) => Promise.all([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))],
-  ])('is no error if the wait %s', (_, first) => run(first, async (outcome) => expect(await outcome).toBe('second')))
+  ])('is no warning if the wait %s', (_, first) =>
+    run(first, (outcome) => expect(outcome).toEqual({ result: 'second', warnings: [] })),
+  )
 
   it('is reported in the log if the function returns without waiting again', () => {
     const returns = workflow('returns', (ctx) => loses(ctx))
@@ -83,7 +129,7 @@ describe('a signal that comes after its wait has lost a race', () => {
   it('goes to the next wait if the loser has timed out', () =>
     run(
       thenSleep((ctx) => Promise.race([ctx.waitForSignal('go', { timeout: '2s' }), ctx.sleep('limit', '1s')])),
-      async (outcome) => expect(await outcome).toBe('first'),
+      ({ result }) => expect(result).toBe('first'),
     ))
 })
 

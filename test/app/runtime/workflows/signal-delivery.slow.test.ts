@@ -91,15 +91,6 @@ describe('a signal that went to a wait which nothing has awaited', () => {
       await untilEnded(run)
       expect((await run.graph()).warnings?.join()).toMatch(/signal stop went to a wait that nothing has awaited/)
     }))
-
-  it('is an error at continueAsNew', () =>
-    withProgram(
-      (ctx, world) => forgets(ctx, world).then(() => ctx.continueAsNew(null)),
-      async ({ run }) => {
-        await run.signal('stop')
-        expect(await errorOf(run.result())).toMatch(/^STUCK.*nothing has awaited/)
-      },
-    ))
 })
 
 it('keeps a signal for the next round if it comes while the last one cleans up', () =>

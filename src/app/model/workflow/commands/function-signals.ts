@@ -170,7 +170,7 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
  * of one sender arrive in order, so a waiting signal would hold up a `cancel` that was sent after it.
  */
 function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
-  const { signals, unseen = [] } = run.function
+  const { signals } = run.function
   const { name, value, question = '', start } = signal
   const late = run.function.late?.signals ?? []
   // Late signals stay in the run although their handler takes them, so they must leave the reserve to others.
@@ -178,7 +178,7 @@ function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address
   const max = mayBeLate || openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
   const count = signals.length + late.length
   const bytes = sizeOf(`the signal ${name}`, [name + question, value, ...(originOf(ctx, signal).sent ?? [])])
-  const held = [...signals, ...late, ...unseen.map((each) => each.signal), { bytes, start }]
+  const held = [...signals, ...late, { bytes, start }]
   const unreadBytes = held.reduce((sum, each) => sum + each.bytes + (each.start?.bytes ?? 0), 0)
   if (count < max.signals && unreadBytes <= max.bytes) return bytes
   const problem = `${ctx.id} would have ${count + 1} unread signals of ${unreadBytes} bytes`

@@ -115,7 +115,7 @@ function endsRun({ ending }: TurnReport): boolean {
 }
 
 function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAnswer[], at: number): TurnEvent {
-  const { node, cancels, lost, unseen, closes, warnings, ending, isCleaningUp, isListenerUpdate } = turn
+  const { node, cancels, lost, closes, warnings, ending, isCleaningUp, isListenerUpdate } = turn
   const steps = turn.steps.map(({ name, spec, bytes, cause, isRefused }) => ({
     name,
     spec,
@@ -130,7 +130,6 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(steps.length > 0 && { steps }),
     ...(cancels && { cancels }),
     ...(lost && { lost }),
-    ...(unseen && { unseen }),
     ...(closes && { closes }),
     ...(answers.length > 0 && { answered: answers.map(({ update }) => update) }),
     ...(published.length > 0 && { published }),

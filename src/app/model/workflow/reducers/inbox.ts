@@ -163,18 +163,6 @@ function hasMissedSignal(run: FunctionRun, node: NodeState): node is WaitNode {
   return run.function.signals.some((signal) => addressKey(signal) === address)
 }
 
-/** Keeps the signals of the waits in `unseenWaits`, and forgets the others. Call it before `delivered` takes its signal. */
-export function keepUnseenSignals(run: FunctionRun, unseenWaits: readonly string[], delivered?: NodeState): void {
-  const state = run.function
-  if (unseenWaits.length === 0) {
-    delete state.unseen
-    return
-  }
-  const signal = delivered && signalFor(run, delivered)
-  const received = delivered && signal ? [{ step: delivered.name, signal }] : []
-  state.unseen = [...(state.unseen ?? []), ...received].filter(({ step }) => unseenWaits.includes(step))
-}
-
 function isCrowded(run: FunctionRun): boolean {
   const index = indexOf(run)
   return index.total('nodes') - index.total('delivered') > CROWDED_STEPS

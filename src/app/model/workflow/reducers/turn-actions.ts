@@ -67,8 +67,6 @@ export interface TurnActions {
   /** The steps that have lost a race. The function still receives their outcomes. */
   cancels?: string[]
   lost?: LostStep[]
-  /** All waits of this round that have received a signal which the function has not seen so far. */
-  unseen?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
   /** Each update arrives as the outcome of a step that waits for it. These steps' updates were refused. */

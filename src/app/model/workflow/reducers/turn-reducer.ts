@@ -15,7 +15,7 @@ import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
-import { closedUpdateProblem, keepUnseenSignals, reorderWaits, signalFor } from './inbox.js'
+import { closedUpdateProblem, reorderWaits, signalFor } from './inbox.js'
 import { trackLateSignals } from './late-signals.js'
 import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
@@ -37,7 +37,6 @@ export interface TurnEvent
     TurnActions,
     | 'cancels'
     | 'lost'
-    | 'unseen'
     | 'closes'
     | 'closedUpdates'
     | 'published'
@@ -59,7 +58,6 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const { at, steps = [] } = turn
   const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
   noteProgress(run)
-  if (!turn.isListenerUpdate) keepUnseenSignals(run, turn.unseen ?? [], delivered)
   trackLateSignals(run, turn, delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
   if (delivered !== undefined) deliver(run, delivered, { askedForNothing })

@@ -187,11 +187,6 @@ export interface FunctionState {
    */
   late?: { readonly name: string; signals: readonly QueuedSignal[] }
   /**
-   * The signals that have left the inbox for waits which the function has not awaited, such as the loser of a
-   * `Promise.race`. They count as unread if the run ends like this.
-   */
-  unseen?: { readonly step: string; readonly signal: QueuedSignal }[]
-  /**
    * The function would have ended on the outcome of `node`, so the signals that had come by `until` are delivered before
    * any outcome. `count` says how often that outcome has been put off.
    */

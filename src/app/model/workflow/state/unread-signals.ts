@@ -28,8 +28,8 @@ export interface SignalWithStart extends QueuedSignal {
 export function unreadSignalsOf(run: RunState): readonly QueuedSignal[] {
   const hasEnded = isFinished(run.status)
   if (run.function === undefined) return hasEnded ? unusedSignalsOfGraph(run) : []
-  const { unseen = [], late, signals } = run.function
-  return hasEnded ? [...unseen.map(({ signal }) => signal), ...(late?.signals ?? []), ...signals] : signals
+  const { late, signals } = run.function
+  return hasEnded ? [...(late?.signals ?? []), ...signals] : signals
 }
 
 function unusedSignalsOfGraph(run: RunState): QueuedSignal[] {

@@ -83,16 +83,7 @@ const SKIPPED_MARK = '#skipped'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
-type TurnList =
-  | 'cancels'
-  | 'lost'
-  | 'unseen'
-  | 'closes'
-  | 'answers'
-  | 'rejects'
-  | 'closedUpdates'
-  | 'published'
-  | 'warnings'
+type TurnList = 'cancels' | 'lost' | 'closes' | 'answers' | 'rejects' | 'closedUpdates' | 'published' | 'warnings'
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -173,7 +164,7 @@ export class Execution implements ContextTarget {
   readonly patches: Patches
   readonly publications: Publications
   readonly #call: FunctionCall
-  readonly #open = new OpenSteps()
+  readonly #open = new OpenSteps((message) => this.#record('warnings', message))
   /** Shared by all `StepPromise`s, which use it to notice that another step has won a `Promise.race`. */
   readonly calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
@@ -353,7 +344,7 @@ export class Execution implements ContextTarget {
       const stack = this.patches.pending.length > 0 ? callStackOf(this.addStep) : undefined
       const checkedBody = body && this.#withKeyCheck(body)
       const step = { name, spec, scope, promise, body: checkedBody, isCancelled: isRefused, stack }
-      this.#open.add(step, { isReplayed: this.#recorded !== null })
+      this.#open.add(step)
     }
     if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
     this.#actions.steps.push({
@@ -392,7 +383,7 @@ export class Execution implements ContextTarget {
   }
 
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void {
-    this.#open.expectNoWaitFor(spec, { isReplayed: this.#recorded !== null })
+    this.#open.expectNoWaitFor(spec)
     return this.handlers.set(spec, callbacks)
   }
 
@@ -431,8 +422,6 @@ export class Execution implements ContextTarget {
   }
 
   continueAsNew(input: unknown): unknown {
-    const [ignored] = this.#open.ignoredSignals()
-    if (ignored !== undefined) throw invalid(ignored)
     if (this.handlers.running > 0)
       throw invalid(
         'a handler is still running, and the next round would miss what it does; first remove the handlers, with the functions that onSignal and onUpdate have returned, and await ctx.condition(() => ctx.allHandlersFinished)',
@@ -544,7 +533,6 @@ export class Execution implements ContextTarget {
       this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
     if (this.ending !== null && this.#hasCleanup) turn.isCleaningUp = true
     for (const step of this.scopes.takeLostSteps((branch) => this.#open.hasStepsIn(branch))) this.#record('lost', step)
-    for (const wait of this.#open.unseenWaits()) this.#record('unseen', wait)
     if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
     if (this.#recorded === null) this.#publish()
     else this.publications.replay()

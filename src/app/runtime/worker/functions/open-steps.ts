@@ -42,10 +42,13 @@ export class OpenSteps {
   readonly #lastReceivers = new Map<string, OpenStep>()
   /** The waits that nothing had awaited when they received their signals. */
   readonly #unawaited: OpenStep[] = []
-  /** The waits that have received a signal which the function had not seen at the end of the last turn, or since. */
-  #unseen: OpenStep[] = []
   /** The warnings for the steps that had no handler when they failed. The function may still await them. */
   readonly #failures: { readonly promise: StepPromise; readonly warning: string }[] = []
+  readonly #warn: (message: string) => void
+
+  constructor(warn: (message: string) => void) {
+    this.#warn = warn
+  }
 
   get hasListeners(): boolean {
     return this.#listeners.size > 0
@@ -76,12 +79,6 @@ export class OpenSteps {
     return false
   }
 
-  /** Returns the names of the waits whose signals the function has not seen. Call it at the end of each turn. */
-  unseenWaits(): string[] {
-    this.#unseen = this.#unseen.filter(({ promise }) => promise.isIgnored || !promise.isHandled)
-    return this.#unseen.map(({ name }) => name)
-  }
-
   /** Returns the names of the steps that one of the functions at a place has asked for, and may still be waiting for. */
   askedAround(place: CallStack): string[] {
     return [...this.#byName.values()]
@@ -89,9 +86,9 @@ export class OpenSteps {
       .map(({ name }) => name)
   }
 
-  add(step: OpenStep, turn: { isReplayed: boolean }): void {
+  add(step: OpenStep): void {
     if (takesSignals(step) && !step.isCancelled) {
-      this.expectNoWaitFor(step.spec, turn)
+      this.expectNoWaitFor(step.spec)
       this.#listeners.set(addressOfWait(step.spec), step)
     }
     this.#byName.set(step.name, step)
@@ -104,7 +101,6 @@ export class OpenSteps {
     if (!takesSignals(step) || step.isCancelled) return
     this.#listeners.delete(addressOfWait(step.spec))
     if (hasSignal && !step.promise.isHandled) this.#unawaited.push(step)
-    if (hasSignal) this.#unseen.push(step)
     if (hasSignal) this.#lastReceivers.set(addressOfWait(step.spec), step)
   }
 
@@ -162,20 +158,20 @@ export class OpenSteps {
    * case shows: a loop races a new wait against a timer each time. A signal that came between two races would go to the
    * old wait, and never be seen.
    */
-  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>, { isReplayed }: { isReplayed: boolean }): void {
+  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>): void {
     const address = addressOfWait(spec)
     const earlier = this.#listeners.get(address)
     const lastReceiver = this.#lastReceivers.get(address)
     if (earlier !== undefined) throw invalid(`an earlier wait for this signal is still open; ${RACE_ADVICE}`)
     if (!lastReceiver?.promise.isIgnored) return
-    if (!isReplayed) throw invalid(ignoredSignal(lastReceiver))
-    // Holdfast 0.4 has let the run go on, and what is committed must replay. The signal still counts as unseen.
+    // This is only a guess, because the function may yet await the earlier wait.
+    this.#warn(ignoredSignal(lastReceiver))
     this.#lastReceivers.delete(address)
   }
 }
 
 function ignoredSignal({ spec }: OpenStep): string {
-  return `the signal ${spec.target} went to an earlier wait that had lost a race, so the function has not seen it; ${RACE_ADVICE}`
+  return `the signal ${spec.target} went to an earlier wait that had lost a race, so the function may have missed it; ${RACE_ADVICE}`
 }
 
 function unawaitedSignal({ spec }: OpenStep): string {

@@ -61,22 +61,3 @@ it('a run goes on after an operator has completed its map without a value', () =
     expect(await errorOf(run.result())).toBe('no error')
   })
 })
-
-it('a run of 0.4.0 replays although it has lost a signal to a race with a condition', () => {
-  const racing = (winner: (ctx: WorkflowContext) => Promise<unknown>) =>
-    workflow('racing', { shards: 1 }, async (ctx) => {
-      await Promise.race([ctx.waitForSignal('go'), winner(ctx)])
-      await ctx.sleep('work', '5s')
-      await ctx.waitForSignal('go', { timeout: 1 })
-    })
-  const condition = (ctx: WorkflowContext) => ctx.condition(() => false, { timeout: 1 })
-  // An async function hides the winner, which gives the journal that 0.4.0 has written for the condition itself.
-  const unnoticed = racing(async (ctx) => await condition(ctx))
-  return withHost([unnoticed], async ({ app, cluster }) => {
-    const run = await app.start(unnoticed)
-    await graphWhen(cluster, run, hasStep('work'))
-    await run.signal('go')
-    await run.result()
-    expect(await errorOf(checkReplay(racing(condition), await run.journal()))).toBe('no error')
-  })
-})

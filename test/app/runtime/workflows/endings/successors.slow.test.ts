@@ -66,10 +66,6 @@ const DEBOUNCES: typeof IDLE_LOOPS = [
     },
   ],
   ['a debounce', debounce((ctx) => ctx.waitForSignal('item', { timeout: IDLE_MS }))],
-  [
-    'a debounce whose last wait has lost Promise.race',
-    debounce((ctx) => Promise.race([ctx.waitForSignal('item'), ctx.sleep('idle', IDLE_MS)])),
-  ],
 ]
 
 it.each([...IDLE_LOOPS, ...DEBOUNCES])(
