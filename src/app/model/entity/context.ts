@@ -8,12 +8,20 @@
  * Messages wait in the entity's *outbox* until they are *settled*, which means delivered or given up.
  */
 
-import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/arguments.js'
+import { expectNoExtraArguments, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'
 import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { addTimerChange, type Cause, type Commit, type StepDraft } from './commit.js'
-import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
+import {
+  definitionOf,
+  type EntityDefinition,
+  expectId,
+  expectTimerName,
+  type Handler,
+  handlerOf,
+  timerHandlerOf,
+} from './definition.js'
 import { type Execution, executionOf } from './execution.js'
 import type { Incarnations } from './incarnation.js'
 import type { ReadOnlyAccess } from './isolation/read-only.js'
@@ -223,7 +231,7 @@ export class HandlerContext {
 
   readonly cancelTimer = (name: string, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
-    expectId('the name of the timer', name)
+    expectTimerName(name)
     expectNoExtraArguments('ctx.cancelTimer', extra, "a key is part of the name, as in 'name:key'")
     addTimerChange(commit, { kind: 'cancel', name })
   }
@@ -235,7 +243,8 @@ export class HandlerContext {
 
   readonly scopedId = (name: string, ...extra: unknown[]): string => {
     this.#currentCommit()
-    expectId('the name of the scoped id', name)
+    if (typeof name !== 'string' || name === '')
+      throw invalidArgument('the name of the scoped id', name, 'a non-empty string')
     expectNoExtraArguments('ctx.scopedId', extra, 'it takes one name, so join its parts')
     return this.#entity.incarnations.scopedId(name, { type: this.#entity.definition.type, exists: this.exists })
   }

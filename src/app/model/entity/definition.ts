@@ -128,7 +128,9 @@ export const LIMIT_BRAND = Symbol.for('holdfast.limit')
 const BRAND = Symbol.for('holdfast.entity')
 const SHARDS_DEFAULT = 64
 export const SHARDS_MAX = 65_536
-const ID_LENGTH_MAX = 256
+export const ID_LENGTH_MAX = 256
+/** A handler gets the key in its timer's name, which therefore cannot be shortened. This leaves room for three ids. */
+const TIMER_NAME_LENGTH_MAX = 1_024
 
 /**
  * Defines an entity type: a durable, event-sourced object that lives in the memory of one host at a time.
@@ -431,9 +433,18 @@ function adviceFor(definition: EntityDefinition, section: HandlerSection, name: 
  * @throws HoldfastError `INVALID_ARGUMENT` if the name is malformed, or there is no such handler.
  */
 export function timerHandlerOf(definition: EntityDefinition, name: string): { handler: Handler; key: string } {
-  expectId('the name of the timer', name)
+  expectTimerName(name)
   const { handler, key } = parseTimerName(name)
   return { handler: handlerOf(definition, 'timers', handler), key }
+}
+
+export function isTimerName(name: unknown): boolean {
+  return typeof name === 'string' && name !== '' && name.length <= TIMER_NAME_LENGTH_MAX && name.isWellFormed()
+}
+
+export function expectTimerName(name: unknown): void {
+  if (isTimerName(name)) return
+  throw invalidArgument('the name of the timer', name, `a string of 1 to ${TIMER_NAME_LENGTH_MAX} characters`)
 }
 
 /**

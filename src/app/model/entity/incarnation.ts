@@ -6,6 +6,8 @@
  * `UseCounts` when it is purged. Both yield the same next incarnation, so it does not matter whether the purge comes first.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { ID_LENGTH_MAX, isId } from './definition.js'
+import { escapedName } from './escaped-name.js'
 import type { Incarnation, Snapshot, UseCounts } from './rows.js'
 import { NO_USES, usesOf, withUse } from './use-counts.js'
 
@@ -59,8 +61,6 @@ export class Incarnations {
 
   /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
   scopedId(name: string, { type, exists }: { readonly type: string; readonly exists: boolean }): string {
-    // Otherwise the entity `a` with the name `b/c` would get the same id as the entity `a/b` with the name `c`.
-    if (name.includes('/')) throw invalidArgument('the name of the scoped id', name, 'a name without "/"')
     // The start would be rejected only after the entity had committed its part.
     if (this.#id.startsWith('$'))
       throw invalidArgument(
@@ -70,7 +70,12 @@ export class Incarnations {
       )
     const { generation, count } = (exists ? this.#current : this.#next()) ?? UNCOUNTED
     // The type keeps `product/lamp` and `rental/lamp` apart. It follows the id, so that a rule can test an id's prefix.
-    return `${this.#id}/${type}:${name}~${generation === 0 ? count : `${generation}.${count}`}`
+    const prefix = `${this.#id}/${type}:`
+    const suffix = generation === 0 ? `~${count}` : `~${generation}.${count}`
+    const plainId = prefix + name + suffix
+    // With a slash, the entity `a` and the name `b/cart:c` would give the same id as the entity `a/cart:b` and the name `c`.
+    if (isId(plainId) && !name.includes('/')) return plainId
+    return escapedName(name, { prefix, separator: '/', lengthMax: ID_LENGTH_MAX - suffix.length }) + suffix
   }
 
   /** Begins the next incarnation. The current step must write a snapshot. */

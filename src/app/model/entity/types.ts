@@ -97,7 +97,7 @@ export interface Context<S, E> {
    * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
    * in `timers` runs exactly once, and never early. A Date is the due time itself. A time in the past is due at once.
    *
-   * A name of the form `handler:key` lets many timers share one handler, which receives the key. A name has at most 256
+   * A name of the form `handler:key` lets many timers share one handler, which receives the key. A name has at most 1,024
    * characters, and timers count toward the size of the state.
    *
    * @example
@@ -122,11 +122,12 @@ export interface Context<S, E> {
   delete(): void
   /**
    * Returns an id that belongs to this entity, such as `lamp/product:sale-1~1`, for a run that it starts. A name gives the
-   * same id until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash.
+   * same id until the entity is deleted, and never afterwards. The id starts with the entity's own and a slash. If the name
+   * contains `/`, or the id would exceed 256 characters, the id is escaped and shortened, and gets a hash.
    *
    * @param name - What the id is for. A count or an order number is the same when the work is repeated after a restore, and
    * so keeps the run's idempotency keys. A time or a random number is not.
-   * @throws HoldfastError `INVALID_ARGUMENT` if the name contains `/`, or the entity's id starts with `$`.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the name is empty, or the entity's id starts with `$`.
    * @example
    * ```ts
    * const orderId = ctx.scopedId('sale-1')

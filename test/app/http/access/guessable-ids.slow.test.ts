@@ -78,14 +78,10 @@ describe('a scoped id', () => {
     }),
   )
 
-  it.each([
-    ['would also be that of the entity ann/gifts', 'ann', 'gifts/sale', 'a name without "/"'],
-    ['no run could have', '$ann', 'sale', 'without the leading "$"'],
-  ])('that %s fails the command', (_, id, name, advice) =>
+  it('that no run could have fails the command', () =>
     withExposed([], async (_, { fixture: { app } }) => {
-      await expect(app.entity(Cart, id).checkOut(name)).rejects.toThrow(advice)
-    }),
-  )
+      await expect(app.entity(Cart, '$ann').checkOut('sale')).rejects.toThrow('without the leading "$"')
+    }))
 })
 
 describe('a child that its parent has named', () => {

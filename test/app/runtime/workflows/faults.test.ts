@@ -63,9 +63,7 @@ const mistakes: [string, Mistake, RegExp][] = [
     /a replay returns another value/,
   ],
   ['returns a random value', async () => unseenRandom(), /returns another value.*a random value/],
-  ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*1 to 200 characters/],
-  ['gives a step a name with #', (ctx) => ctx.step('a#2', nothing), /ctx.step\('a#2'\).*other than "#"/],
-  ['gives a timer a long name', (ctx) => ctx.sleep('a'.repeat(201), 1), /ctx.sleep.*1 to 200 characters/],
+  ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*a non-empty string/],
   [
     'sleeps without a name',
     (ctx) => (ctx.sleep as (duration: string) => Promise<void>)('1s'),

@@ -188,6 +188,7 @@ export interface WorkflowContext<
   /**
    * Runs `body` on the function's host, and records its result. Like a task, it may do any I/O, runs at least once, and
    * is retried. It must pass data out only by returning it, and cannot use the function's `ctx` to start steps.
+   * The name may contain any data. One with `#` or over 200 characters is stored escaped and shortened, with a hash.
    *
    * @example
    * ```ts

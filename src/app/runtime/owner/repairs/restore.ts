@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { anyOf, exactly, isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { isId } from '../../../model/entity/definition.js'
+import { isTimerName } from '../../../model/entity/definition.js'
 import type { LogTail } from '../../../model/entity/log-tail.js'
 import { restoreState, withoutState } from '../../../model/entity/repairs.js'
 import {
@@ -53,7 +53,7 @@ const isImage = objectOf({
   backfilled: isCount,
   state: (state) => typeof state === 'object' && state !== null,
   incarnation: anyOf(exactly(undefined), objectOf({ generation: isCount, count: isCount })),
-  timers: listOf(tupleOf(isId, Number.isFinite)),
+  timers: listOf(tupleOf(isTimerName, Number.isFinite)),
 })
 
 /**

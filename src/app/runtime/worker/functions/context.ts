@@ -22,6 +22,7 @@ import type { Schema } from '../../../../common/base/schema.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
+import { escapedName } from '../../../model/entity/escaped-name.js'
 import type { CompensationOptions } from '../../../model/workflow/api/builder-types.js'
 import type {
   StepOptions,
@@ -128,7 +129,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
   }
   const patched = (name: string): boolean =>
     target.guard(`patched(${quoted(name)})`, () => {
-      expectStepName(name)
+      expectPatchName(name)
       return target.patched(name, () => callStackOf(patched))
     }) ?? false
   const context = {
@@ -179,8 +180,12 @@ export function createContext(target: ContextTarget): WorkflowContext {
       }),
     sleep: (name: string, duration: Duration | Date) =>
       step(`sleep(${quoted(name)})`, () => {
-        expectStepName(name)
-        return add({ type: 'timer', target: name, ...parseDeadline('the duration, which follows the name,', duration) })
+        const stepName = stepNameOf(name)
+        return add({
+          type: 'timer',
+          target: stepName,
+          ...parseDeadline('the duration, which follows the name,', duration),
+        })
       }),
     waitForSignal: (name: string, options: WaitOptions = {}) =>
       step(`waitForSignal(${quoted(name)})`, () => {
@@ -364,20 +369,26 @@ function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefiniti
 
 function bodyOf(name: string, rest: readonly unknown[]): StepBody {
   const [options, body] = optionsAndBody<StepOptions>(rest)
-  expectStepName(name)
+  const stepName = stepNameOf(name)
   expectOptions(options, INLINE_OPTION_TYPES)
   expectArgument('the body', body, 'a function')
   const { subject, ...taskOptions } = options
-  return Object.assign(taskDefinitionOf(name, taskOptions, body), { subject })
+  return Object.assign(taskDefinitionOf(stepName, taskOptions, body), { subject })
 }
 
 /** "#" is reserved, because the repetitions of a step are named `name#2`, `name#3` and so on. */
-function expectStepName(name: unknown): void {
-  const isValid = typeof name === 'string' && name !== '' && name.length <= NAME_LENGTH_MAX && name.isWellFormed()
-  if (isValid && !name.includes('#')) return
+function stepNameOf(name: unknown): string {
+  if (typeof name !== 'string' || name === '') throw invalidArgument('the name', name, 'a non-empty string')
+  const isPlain = name.length <= NAME_LENGTH_MAX && name.isWellFormed() && !name.includes('#')
+  return isPlain ? name : escapedName(name, { separator: '#', lengthMax: NAME_LENGTH_MAX })
+}
+
+/** The name of a patch holds no data, and so is not escaped. */
+function expectPatchName(name: unknown): void {
+  if (stepNameOf(name) === name) return
   throw invalidArgument('the name', name, `1 to ${NAME_LENGTH_MAX} characters other than "#"`)
 }
 
 function quoted(name: unknown): string {
-  return typeof name === 'string' ? `'${name.slice(0, NAME_LENGTH_MAX)}'` : '…'
+  return typeof name === 'string' ? `'${name.slice(0, NAME_LENGTH_MAX).toWellFormed()}'` : '…'
 }

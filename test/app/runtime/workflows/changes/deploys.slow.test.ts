@@ -188,7 +188,7 @@ describe('a bug in the handler of an update', () => {
 
   it.each<[string, Setup]>([
     ['throws', handlerOf((_, seats) => check(seats))],
-    ['misuses ctx', handlerOf((ctx, seats) => seats > 10 && ctx.sleep('#', 1))],
+    ['misuses ctx', handlerOf((ctx, seats) => seats > 10 && ctx.sleep('', 1))],
   ])('fails only that update, and leaves no trace, if it %s', (_, buggy) =>
     withPlan(buggy, async ({ run, billed }) => {
       const errors = await Promise.all([5, 20, 30].map((seats) => errorOf(run.update('seats', seats))))
