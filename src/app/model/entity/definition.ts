@@ -28,7 +28,7 @@ import { type LogPolicy, ROLLING_LOG } from './log-policy.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import type { EntityCategory } from './rows.js'
-import { argumentsMaxOf, schemaMap } from './schema.js'
+import { schemaMap } from './schema.js'
 import { isTimerHandlerName, parseTimerName } from './timers.js'
 import type {
   Commands,
@@ -77,8 +77,6 @@ export interface EntityDefinition {
   readonly commands: ReadonlyMap<string, Handler>
   readonly createdBy: CreatedBy
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
-  /** For each command without schemas, how many arguments it can see. */
-  readonly argumentsMax: ReadonlyMap<string, number>
   /** For built-in types: throws if `ctx.send` may not pass these arguments to a command of this type. */
   readonly expectMessageArguments?: (command: string, args: readonly unknown[]) => void
   /** Set by the host: throws if a handler of this type may not send this message. */
@@ -254,11 +252,6 @@ export function entity<
       hasIndexes: indexes.length > 0,
     }),
     commandSchemas: new Map([...schemas].filter(([name]) => Object.hasOwn(commands, name))),
-    argumentsMax: new Map(
-      Object.entries(commands)
-        .filter(([name]) => !schemas.has(name))
-        .map(([name, command]) => [name, argumentsMaxOf(command as Handler)]),
-    ),
     timers: handlerMap('timers', behavior.timers),
     views: viewMap('views', views, schemas),
     onRejected: behavior.onRejected as Handler | undefined,

@@ -45,7 +45,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
-import { expectNoMisplacedOptions, validateArguments } from './schema.js'
+import { validateArguments } from './schema.js'
 import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './send-gate.js'
 import { deadLetterRow, decideSettlement } from './settlement.js'
 import type { ListingChange } from './shard-summary.js'
@@ -388,9 +388,6 @@ export class EntityMachine {
       expectEntity(this, name)
       if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
-      const argumentsMax = this.definition.argumentsMax.get(name)
-      if (argumentsMax !== undefined && this.definition.category === 'entity')
-        expectNoMisplacedOptions(name, values, argumentsMax)
       const run = (ctx: HandlerContext) => command(ctx, ...values)
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
       commit.outcome = reply === undefined ? {} : { reply }

@@ -8,7 +8,6 @@ import {
   type StandardResult,
   ValidationError,
 } from '../../../common/base/schema.js'
-import { isRecord } from './equality.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { expectSynchronous } from './values.js'
 
@@ -56,50 +55,4 @@ export function schemaMap(
     for (const [at, schema] of list.entries()) expectSchema(`${option}.${name}[${at}]`, schema ?? null)
   }
   return new Map(entries)
-}
-
-/** A comment, a quoted string, `...`, or any other character that is not white space. */
-const TOKEN = /\/\/.*|\/\*[\s\S]*?\*\/|'(?:\\[\s\S]|[^'\\])*'|"(?:\\[\s\S]|[^"\\])*"|\.\.\.|\S/g
-
-/**
- * Returns how many arguments a command or view can see after its first one, or Infinity if its source does not tell. Its
- * `length` would not do, because that stops at the first parameter with a default.
- */
-export function argumentsMaxOf(handler: (...args: never[]) => unknown): number {
-  const source = String(handler)
-  if (/\barguments\b|\[native code\]/.test(source)) return Number.POSITIVE_INFINITY
-  if (/^[\w$\s]*=>/.test(source)) return 0
-  if (!/^[\w$\s]*\(/.test(source)) return Number.POSITIVE_INFINITY
-  let depth = 0
-  let commas = 0
-  let previous = ''
-  for (const [token] of source.matchAll(TOKEN)) {
-    if (token.startsWith('//') || token.startsWith('/*')) continue
-    // Only a parser could find the end of a regular expression or a template.
-    if (token === '/' || token === '`') break
-    if (depth === 1 && token === '...') break
-    if (depth === 1 && token === ')') return previous === ',' ? commas - 1 : commas
-    if (depth === 1 && token === ',') commas++
-    if ('([{'.includes(token)) depth++
-    if (')]}'.includes(token)) depth--
-    previous = token
-  }
-  return Number.POSITIVE_INFINITY
-}
-
-const CALL_OPTIONS = ['idempotencyKey', 'timeout', 'consistency']
-
-/**
- * Refuses the options of a call as an argument that the handler would ignore. Any other surplus argument passes, because
- * older callers and queued messages still send a parameter that a deploy has removed.
- */
-export function expectNoMisplacedOptions(name: string, args: readonly unknown[], argumentsMax: number): void {
-  if (!args.slice(argumentsMax).some(isCallOptions)) return
-  const message = `it has ${args.length} arguments; expected at most ${argumentsMax}. Pass the options of a call to withOptions`
-  throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
-}
-
-function isCallOptions(value: unknown): boolean {
-  const names = isRecord(value) ? Object.keys(value) : []
-  return names.length > 0 && names.every((name) => CALL_OPTIONS.includes(name))
 }

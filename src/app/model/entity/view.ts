@@ -2,7 +2,7 @@
 import { formatArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
-import { argumentsMaxOf, expectNoMisplacedOptions, validateArguments } from './schema.js'
+import { validateArguments } from './schema.js'
 import { decodeArguments, encode, expectSynchronous } from './values.js'
 
 /** The internal form of a `View`. */
@@ -12,8 +12,6 @@ export interface ViewDefinition {
   /** If false, the view cannot see its caller, so all callers share one value. */
   readonly isPerCaller: boolean
   readonly schemas: readonly Schema[] | undefined
-  /** How many arguments the handler can see. */
-  readonly argumentsMax: number
 }
 
 /** A view as one caller asks for it. */
@@ -47,8 +45,7 @@ export function viewMap(
     const handler: unknown = isPerCaller ? view.perCaller : view
     if (typeof handler !== 'function')
       throw invalidArgument(`${option}.${name}`, view, 'a function, or { perCaller: function }')
-    const argumentsMax = argumentsMaxOf(handler as ViewDefinition['handler'])
-    definitions.set(name, { name, handler: handler.bind(views), isPerCaller, schemas: schemas.get(name), argumentsMax })
+    definitions.set(name, { name, handler: handler.bind(views), isPerCaller, schemas: schemas.get(name) })
   }
   return definitions
 }
@@ -56,7 +53,6 @@ export function viewMap(
 /** Validates the arguments of a view, and runs it on a read-only state. */
 export function callView(view: ViewDefinition, state: unknown, { caller, args, timeLimit }: ViewCall): unknown {
   const values = validateArguments(view.name, view.schemas, decodeArguments(args))
-  if (view.schemas === undefined) expectNoMisplacedOptions(view.name, values, view.argumentsMax)
   const first = view.isPerCaller ? { state, caller } : state
   const call = () => view.handler(first, ...values)
   return expectSynchronous('it', timeLimit === undefined ? call() : timeLimit(call))

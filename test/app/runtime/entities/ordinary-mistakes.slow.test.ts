@@ -144,31 +144,17 @@ describe('a reducer that looks up a missing key may store NaN', () => {
   })
 })
 
-describe('a command without schemas', () => {
-  const commands = {
-    arrow: (_: unknown, amount: number) => amount,
-    method(_: unknown, { length }: string) {
-      return length
-    },
-    withDefault: (_: unknown, amount: number, options = {}) => [amount, options],
-    withRest: (_: unknown, ...all: unknown[]) => all,
-  }
-  const Till = entity('till', { initialState: () => ({}), events: {} }, { commands })
-  const call = (name: keyof typeof commands, ...args: unknown[]) =>
-    Reflect.apply(testEntity(Till).call[name], null, args)
-
-  it.each(['arrow', 'method'] as const)('refuses options that its %s cannot see', (name) => {
-    expect(() => call(name, 5, { idempotencyKey: 'order-1' })).toThrow(/2 arguments; expected at most 1.*withOptions/)
-  })
-
-  it.each(['withDefault', 'withRest'] as const)('gets all arguments if it is declared %s', (name) => {
-    expect(call(name, 5, { tip: 1 })).toEqual([5, { tip: 1 }])
-  })
-
-  it.each([undefined, 'EUR', { tip: 1 }])('accepts %j for a parameter that a deploy has removed', (surplus) => {
-    expect(call('arrow', 5, surplus)).toBe(5)
-  })
-})
+it.each([undefined, 'EUR', { timeout: '1s' }])(
+  'a command accepts %j for a parameter that a deploy has removed',
+  (surplus) => {
+    const Till = entity(
+      'till',
+      { initialState: () => ({}), events: {} },
+      { commands: { pay: (_, amount: number) => amount } },
+    )
+    expect(Reflect.apply(testEntity(Till).call.pay, null, [5, surplus])).toBe(5)
+  },
+)
 
 describe('a secret in a rejection is masked', () => {
   const details = { message: 'bad key sk_live_1', tried: new Set(['sk_live_1']), status: 401 }
