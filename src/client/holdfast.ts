@@ -14,7 +14,6 @@ import { type AuthApi, AuthClient } from './auth.js'
 import { BucketClient } from './buckets/bucket.js'
 import { BUCKET_SETTINGS } from './buckets/context.js'
 import { BucketLayout } from './buckets/layout.js'
-import { expectNoBucketValues } from './buckets/misplaced-prefix.js'
 import type { Bucket } from './buckets/types.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
@@ -291,8 +290,6 @@ export class HoldfastClient implements Holdfast {
     checkOptions('deleteRange', options)
     const { timeout, signal, ...span } = options
     const deleted = await deleteRange(this.#core, span, { timeout, signal })
-    if (deleted === 0)
-      await expectNoBucketValues({ core: this.#core, authPort: this.#authPort }, span, { timeout, signal })
     return { deleted }
   }
 
@@ -378,7 +375,7 @@ export class HoldfastClient implements Holdfast {
     expectOutsideTransaction('db.transaction', 'pass tx on instead')
     checkOptions('transaction', options)
     expectArgument('maxAttempts', options.maxAttempts, 'a positive integer or undefined')
-    return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec, authPort: this.#authPort }).run()
+    return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
   }
 
   async lock(key: KeyInput, options: LockOptions = {}): Promise<Lock> {

@@ -553,9 +553,10 @@ export interface Holdfast {
    * Deletes all keys of a span, in batches. It is not atomic: a key that is written during the call may remain. It needs
    * the permissions to read and write the span. The timeout applies to each request.
    *
+   * A prefix can select a whole bucket, but not some of its values. For those, use the bucket's `scan` and `delete`.
+   *
    * @returns The number of deleted keys.
-   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`, and for
-   * a prefix that selects values within a bucket that this client may read.
+   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`.
    * `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
    * @example
    * ```ts

@@ -7,14 +7,12 @@ import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { contains, difference, intersection, keySpan } from '../../common/base/span.js'
 import { withoutWaiters } from '../../common/base/waiter-keys.js'
-import type { AuthPort } from '../../common/grpc/connector-port.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { lowestBound, type Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
-import { expectNoBucketValues } from '../buckets/misplaced-prefix.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
@@ -38,7 +36,6 @@ const FIRST_PAGE_ROWS = 100
 
 export interface TransactionAttemptDeps {
   readonly core: ClientCore
-  readonly authPort: AuthPort | null
   readonly codec: Codec
   readonly priority: Priority
   readonly reserveForMs: number
@@ -132,7 +129,6 @@ export class TransactionAttempt extends RowReader implements Transaction {
       } finally {
         this.#deleting.delete(scan)
       }
-      if (keys.length === 0) await expectNoBucketValues(this.#deps, span, this.#deps.callOptions())
       this.#buffer(keys.map((key) => ({ kind: 'delete', key })))
       return keys.length
     }

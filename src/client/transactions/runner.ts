@@ -2,7 +2,6 @@ import { onAbort } from '../../common/base/abort.js'
 import { backoffMs } from '../../common/base/backoff.js'
 import { formatDuration, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { AuthPort } from '../../common/grpc/connector-port.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import { reserveForMsOf } from '../../common/protocol/release.js'
 import type { Priority } from '../../common/protocol/transactions.js'
@@ -21,7 +20,7 @@ const SLOW_ATTEMPT_FRACTION = 0.9
 const AMPLE_MS_MIN = 1_800
 const OWN_WRITE_HINT = 'let the callback write this key only through tx'
 
-type RunnerOptions = TransactionOptions & { readonly codec: Codec; readonly authPort: AuthPort | null }
+type RunnerOptions = TransactionOptions & { readonly codec: Codec }
 type Outcome<T> = { readonly value: T } | { readonly conflict: HoldfastError }
 
 /** Implements one call of `Holdfast.transaction`: makes attempts until one commits, or time or attempts run out. */
@@ -110,7 +109,7 @@ export class TransactionRunner<T> {
   }
 
   async #attempt(priority: Priority): Promise<Outcome<T>> {
-    const { authPort, codec, signal } = this.#options
+    const { codec, signal } = this.#options
     // Writes that this client has made since then may be waiting for the reservations, so the attempt must not follow them.
     const orderedAfter = reservesReads(priority) ? this.#serialAtStart : undefined
     const callOptions = () => {
@@ -120,7 +119,6 @@ export class TransactionRunner<T> {
     }
     const tx = new TransactionAttempt({
       core: this.#core,
-      authPort,
       codec,
       priority,
       reserveForMs: this.#reserveForMs,

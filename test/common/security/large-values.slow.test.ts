@@ -18,7 +18,6 @@ beforeAll(async () => {
     ann: ['call:app/*', 'view:app/*'],
     uploader: ['call:app/*', 'view:app/*', `read:${INPUTS}`, `write:${INPUTS}`],
     writer: ['read:["files",*]', 'write:["files",*]'],
-    narrow: ['read:["files","bob",*]', 'write:["files","bob",*]'],
     reader: ['read:["files",*]'],
   })
   const db = await fixture.as('host-app')
@@ -65,18 +64,4 @@ it('a bucket needs only the permissions for its prefix', async () => {
   await files.delete('k')
   await files.sweep()
   expect(await readOnly.sweep({ dryRun: true })).toEqual({ deleted: 0 })
-})
-
-it("holdfast delete refuses a prefix that is meant for a bucket's values", async () => {
-  const db = await fixture.as('user-writer')
-  await db.bucket(['files']).put(['bob', 'passport.jpg'], 'scan')
-  const { err } = await fixture.cli('user-writer', 'delete --prefix ["files","bob"]')
-  expect(err).toContain("the bucket's scan and delete")
-})
-
-it('deleteRange tells nothing about a bucket to a user who may not read it', async () => {
-  const writer = await fixture.as('user-writer')
-  await writer.bucket(['files']).put(['bob', 'photos', 1], 'scan')
-  const narrow = await fixture.as('user-narrow')
-  expect(await narrow.deleteRange({ prefix: ['files', 'bob', 'photos'] })).toEqual({ deleted: 0 })
 })
