@@ -1,7 +1,7 @@
 import { consumer } from 'holdfast/app'
 import { Counter } from '../entities/counter.js'
 
-export const totals = consumer('totals', { source: Counter, batch: { linger: 50 } }, async (batch, ctx) => {
+export const totals = consumer('totals', { source: Counter, partitions: 4 }, async (batch, ctx) => {
   for (const { id, timestamp, events } of batch) {
     const key = [id, new Date(timestamp).toISOString().slice(0, 10)] // a row per counter and day
     for (const [, amount] of events) {

@@ -27,7 +27,7 @@ export interface ConsumerDefinition extends EntityDefinition {
   readonly source: EntityDefinition
   readonly from: NonNullable<ConsumerOptions<unknown>['from']>
   readonly withState: boolean
-  /** Whether it has several partitions without having asked for them. */
+  /** Whether the option `partitions` was left out. */
   readonly isPartitionedByDefault: boolean
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
@@ -119,7 +119,7 @@ export function consumer<E>(
     source,
     from,
     withState,
-    isPartitionedByDefault: options.partitions === undefined && partitions > 1,
+    isPartitionedByDefault: options.partitions === undefined,
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
     maxAttempts,
     timeoutMs: timeoutMs('timeout', timeout),

@@ -27,8 +27,8 @@ export interface ConsumerOptions<E, S = unknown> {
   readonly withState?: boolean
   /**
    * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
-   * when the consumer is first hosted. Each has its own rows, so this option is required if the handler reads a row whose
-   * key lacks the entity's id, such as a total.
+   * when the consumer is first hosted. Each has its own rows, so this option is required if the handler calls `ctx.get`.
+   * For a total over all entities, set it to 1.
    * @defaultValue 4, or the nearest number that the source's shards allow
    */
   readonly partitions?: number
@@ -128,7 +128,11 @@ export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'>
   readonly restoredAt: number
   /** Aborted on timeout, and when the partition moves to another host. */
   readonly signal: AbortSignal
-  /** Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB. */
+  /**
+   * Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` unless the consumer has set `partitions`.
+   */
   get<T = unknown>(key: readonly TupleElement[]): Promise<T | undefined>
   /** Writes a row of this partition. */
   put(key: readonly TupleElement[], value: unknown): void

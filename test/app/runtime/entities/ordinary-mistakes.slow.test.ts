@@ -201,7 +201,7 @@ it('a rebuild refuses to replace the random ids that a reducer has made', () => 
 
 describe('once events have expired', () => {
   const Brief = listEntity({ shards: 1, retention: '5s' })
-  const counts = consumer('counts', { source: Brief }, async (batch, ctx) => {
+  const counts = consumer('counts', { source: Brief, partitions: 1 }, async (batch, ctx) => {
     for (const { id } of batch) ctx.put([id], ((await ctx.get<number>([id])) ?? 0) + 1)
   })
 
@@ -245,32 +245,39 @@ describe('once events have expired', () => {
 
 describe('a consumer that keeps one total for all entities', () => {
   function totalOver(
-    { checkReplay, ...options }: Pick<ConsumerOptions<unknown>, 'partitions'> & { checkReplay?: boolean },
+    {
+      checkReplay,
+      key = 'total',
+      ...options
+    }: Pick<ConsumerOptions<unknown>, 'partitions'> & { checkReplay?: boolean; key?: string },
     check: (fixture: Fixture) => Promise<void>,
   ) {
     const total = consumer('total', { source: List, maxAttempts: 1, ...options }, async (batch, ctx) => {
-      ctx.put(['total'], ((await ctx.get<number>(['total'])) ?? 0) + batch.length)
+      ctx.put([key], ((await ctx.get<number>([key])) ?? 0) + batch.length)
     })
     return scenario({ hosts: 0 }, async (fixture) => {
-      const host = await fixture.cluster.host({ name: 'test', modules: [List, total], checkReplay })
+      await fixture.cluster.host({ name: 'test', modules: [List, total], checkReplay })
       await Promise.all(upTo(8).map((number) => fixture.app.entity(List, `list-${number}`).add(1)))
       await fixture.cluster.clock.sleep('3s')
-      await check({ ...fixture, hosts: [host] })
+      await check(fixture)
     })
   }
 
-  it('fails in development if it has not chosen its partitions, each of which would count a part', () =>
-    totalOver({}, async ({ app }) => {
+  it.each([
+    { checkReplay: true, key: 'total' },
+    { checkReplay: false, key: 'total' },
+    {
+      checkReplay: false,
+      key: upTo(8)
+        .map((number) => `list-${number}`)
+        .join(),
+    },
+  ])('fails if it has not chosen its partitions, each of which would count a part: %j', (options) =>
+    totalOver(options, async ({ app }) => {
       const { deadLetters } = await app.consumer('total').status()
-      expect(deadLetters[0]?.error).toContain('partitions: 1')
-    }))
-
-  it('keeps working in production, where its reader may add up the parts, and warns once', () =>
-    totalOver({ checkReplay: false }, async ({ app, hosts: [host] }) => {
-      const rows = await take(4, app.consumer('total').rows<number>())
-      expect(rows.reduce((sum, { value }) => sum + value, 0)).toBe(8)
-      expect(host!.logs.filter((line) => line.includes('partitions: 1'))).toHaveLength(1)
-    }))
+      expect(deadLetters[0]?.error).toContain('set partitions: 4')
+    }),
+  )
 
   it.each([1, 4])('has a row in each of the %i partitions that it has chosen', (partitions) =>
     totalOver({ partitions }, async ({ app }) => {

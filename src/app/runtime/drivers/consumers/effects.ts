@@ -112,7 +112,7 @@ async function callOnce(shard: Shard, commits: readonly EncodedCommit[], stop: A
   try {
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
-      const context = createContext(shard, commits, activeEffects, signal)
+      const context = createContext(shard, activeEffects, signal)
       callHandler(shard.host.ports, scope, () => handler(decodeBatch(shard, commits), context)).then(resolve, reject)
     })
     return effects
@@ -130,31 +130,15 @@ function restoreTimeOf(shard: Shard): number {
   return Math.max(0, restoredAtMs)
 }
 
-const warnedConsumers = new WeakSet<object>()
-
-/**
- * An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. But a
- * reader may add them up on purpose. So production only warns, since an error would turn all commits into dead letters.
- */
-function expectKeyOfEntity(shard: Shard, commits: readonly EncodedCommit[], key: RowKey): void {
-  const { type, shards: partitions, isPartitionedByDefault } = shard.definition as ConsumerDefinition
-  const { checksReplay: isDevelopment, logger } = shard.host.ports
-  if (!isPartitionedByDefault || (!isDevelopment && warnedConsumers.has(shard.definition))) return
-  const text = key.join()
-  if (commits.some(({ id }) => text.includes(id))) return
-  const problem = `${type} reads a row whose key lacks the entity's id, but each of its ${partitions} partitions has its own rows`
-  const advice = `for one shared row, give it a new name and partitions: 1; or set partitions: ${partitions}, and combine their rows`
-  if (isDevelopment) throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
-  warnedConsumers.add(shard.definition)
-  logger.log('warn', `${problem}; ${advice}`)
+/** An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. */
+function expectChosenPartitions({ type, shards, isPartitionedByDefault }: ConsumerDefinition): void {
+  if (!isPartitionedByDefault) return
+  const problem = `ctx.get needs the option partitions, because each partition of the consumer ${type} has its own rows`
+  const advice = `set partitions: ${shards}, which it has now. A total over all entities needs partitions: 1, and a change of that number needs a new name`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
 }
 
-function createContext(
-  shard: Shard,
-  commits: readonly EncodedCommit[],
-  activeEffects: () => BatchEffects,
-  signal: AbortSignal,
-): ConsumerContext {
+function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
   const { db, limits } = shard.host.ports
   const locate = (userKey: RowKey) => {
     expectArgument('the key', userKey, 'an array')
@@ -187,7 +171,7 @@ function createContext(
     },
     async get<T>(userKey: RowKey) {
       const { encodedKey, key } = locate(userKey)
-      expectKeyOfEntity(shard, commits, userKey)
+      expectChosenPartitions(shard.definition as ConsumerDefinition)
       const value = activeEffects().rows.get(encodedKey)?.value
       if (value === undefined) return db.get<T>(key)
       return value === null ? undefined : decode<T>(value)
