@@ -21,6 +21,11 @@ import { inputOf, type Terminal, writeLine, writeResult } from '../output/termin
 
 const SECRET_BYTES_MAX = 16 * 1024
 
+interface SetOptions extends ClusterOptions {
+  readonly secret?: true
+  readonly allowShort?: true
+}
+
 export function envCommand(context: Context): Command {
   return commandGroup('env', {}, [
     listCommand(context),
@@ -58,10 +63,11 @@ refused if one of the app's stored releases contains it.`,
     .addArgument(appArgument())
     .argument('<variable...>', 'NAME=VALUE, or one NAME with --secret')
     .option('--secret', 'read the value from standard input, without its final line break, and encrypt it')
-    .action((app: string, variables: string[], options: ClusterOptions & { secret?: true }) =>
+    .option('--allow-short', 'with --secret, accept a password of under 12 characters, which errors will not mask')
+    .action((app: string, variables: string[], options: SetOptions) =>
       withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) => {
         const set = options.secret ? setSecret : setPlain
-        const names = await set(deployment, variables, context.terminal)
+        const names = await set(deployment, variables, context.terminal, options)
         await writeResult(context.terminal, options, { app, set: names }, `set ${names.join(', ')} for ${app}`)
       }),
     )
@@ -111,7 +117,13 @@ async function setPlain(
   deployment: DeployContext,
   variables: readonly string[],
   terminal: Terminal,
+  { allowShort }: SetOptions,
 ): Promise<string[]> {
+  if (allowShort)
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      '--allow-short needs --secret, without which the value is not encrypted',
+    )
   const entries = variables.map(plainEntry)
   printWarnings(terminal, await updateEnv(deployment, Object.fromEntries(entries)))
   return entries.map(([name]) => name)
@@ -127,6 +139,7 @@ async function setSecret(
   deployment: DeployContext,
   [name = '', ...others]: readonly string[],
   terminal: Terminal,
+  { allowShort }: SetOptions,
 ): Promise<string[]> {
   if (name.includes('=') || others.length > 0) {
     const why = 'other users of this machine can see arguments'
@@ -134,7 +147,12 @@ async function setSecret(
   }
   const publicKey = await publicKeyOf(deployment)
   const value = await readSecret(terminal)
-  if (isGuessable(value)) throw new HoldfastError('INVALID_ARGUMENT', describeGuessable(name))
+  if (isGuessable(value)) {
+    const problem = describeGuessable(name)
+    if (!allowShort)
+      throw new HoldfastError('INVALID_ARGUMENT', `${problem}. If you cannot choose it, pass --allow-short`)
+    printWarnings(terminal, [problem])
+  }
   const secret = await encryptSecret(publicKey, { app: deployment.app, name }, value)
   const check = new NewSecretCheck(deployment, { name, value })
   const warnings = await updateEnv(deployment, { [name]: { secret } }, (spec) => check.run(spec))

@@ -168,23 +168,6 @@ it('a host advertises a name without listening on it', async () => {
   expect([httpAddress, host!.address]).toEqual([advertised, advertised])
 })
 
-it('a host warns of a short secret that 0.4.0 has stored, without showing it by a masked word', async () => {
-  const secretsKey = new SecretsKey(generateSecretsKey(), 'key')
-  const { processes, lines } = setUp({}, 512, { secretsKey })
-  const encrypted = async (name: string, value: string) => ({
-    secret: await encryptSecret(secretsKey.publicKey, { app: 'upgraded', name }, value),
-  })
-  const env = { SHORT: await encrypted('SHORT', 'password'), LONG: await encrypted('LONG', 'f3a91c07d2b84e65') }
-  const source = { ...(await sourceOf(APP)), app: 'upgraded', env }
-  await new Promise((onReady, onExit) => {
-    const launch = { ...source, id: 1, generation: 1, memoryMb: 512, tasks: null, graceMs: 0 }
-    processes.start(launch, { onReady, onExit, onLoad() {} })
-  })
-  await expect
-    .poll(() => lines.filter(({ text }) => text.includes('guessed')))
-    .toMatchObject([{ level: 'warn', text: expect.stringContaining('the secret SHORT, or a password in it,') }])
-})
-
 it('masks secrets in errors, and reports the metrics of a host and the memory of its subprocesses', async () => {
   const secretsKey = new SecretsKey(generateSecretsKey(), 'key')
   const { processes } = setUp({}, 512, { secretsKey, hasMetrics: true })

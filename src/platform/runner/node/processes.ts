@@ -25,7 +25,6 @@ import { type EnvironmentDeps, environmentOf } from './environment.js'
 import { LogCollector } from './log-collector.js'
 import type { LogStore } from './log-store.js'
 import type { FromChild, LoadedRelease, LoadRequest, OutputRecord, ToChild } from './protocol.js'
-import { describeGuessable, isGuessable } from './secret-parts.js'
 import { SparePool } from './spare-pool.js'
 
 const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
@@ -239,10 +238,6 @@ export class NodeProcesses implements Processes {
     if (candidate !== undefined && secretsKey !== undefined) await expectNoSecrets(source, candidate, secretsKey)
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
-    // The CLI refuses these, but that of 0.4.0 did not.
-    for (const [name, value] of secrets)
-      if (isGuessable(value)) logs.note('warn', `${describeGuessable(name)}. Until then, errors do not mask it`)
-    // This follows the warnings, in which a masked word would give away a secret such as `password`.
     logs.setSecrets([...secrets.values()])
     const checked = job.kind === 'host' ? this.#checked.take(source) : undefined
     // A new process loads the library while the bundle is downloaded.

@@ -44,7 +44,7 @@ export function linesOf(text: string): string[] {
 /** Says what is wrong with a secret that `isGuessable`, and what to do. */
 export function describeGuessable(name: string): string {
   const advice = `use at least ${SECRET_LENGTH_MIN} characters, such as those of \`openssl rand -hex 16\``
-  return `the secret ${name}, or a password in it, is short enough to be guessed; ${advice}`
+  return `the secret ${name}, or a password in it, is short enough to be guessed, so errors will not mask it; ${advice}`
 }
 
 /** Returns a secret, followed by the texts that an app gets by parsing it, and may then print by themselves. */
