@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   consumer,
   entity,
+  expose,
   fn,
   graph,
   limit,
@@ -71,7 +72,7 @@ export const Account = entity('account', accountModel, accountBehavior)
 const Archive = entity('archive', accountModel, accountBehavior)
 export const unhosted = { Archive }
 
-export const ticketModel = {
+const ticketModel = {
   ...FEW_SHARDS,
   initialState: () => ({ queue: '' }),
   events: {
@@ -81,7 +82,10 @@ export const ticketModel = {
   },
   indexes: { byQueue: { on: ['queue'] } },
 }
-export const ticketBehavior = { commands: { move: (ctx, queue) => ctx.emit('moved', queue) } }
+export const Ticket = entity('ticket', ticketModel, {
+  createdBy: 'any',
+  commands: { move: (ctx, queue) => ctx.emit('moved', queue) },
+})
 
 export const totals = consumer('totals', { source: Account, partitions: 2, maxAttempts: 1 }, async (batch, ctx) => {
   for (const { id, events } of batch) {
@@ -229,4 +233,5 @@ export const settings = {
   maxHosts: 1,
   migrate: (db) => customers.migrate(db),
   authenticate: () => null,
+  expose: [expose(Account, { commands: ['deposit'], views: ['balance'], authorize: () => true })],
 }

@@ -6,8 +6,8 @@ import { readTail } from '../../../../../src/app/runtime/base/log.js'
 import { withHost } from '../fixtures.js'
 import { leaveOpen, planOf } from './open-runs.js'
 
-const FILE = 'test/app/runtime/workflows/changes/open-runs.json'
-const rows: [RowKey, base64: string][] = JSON.parse(readFileSync(FILE, 'utf8'))
+const rowsOf = (release: string): [RowKey, base64: string][] =>
+  JSON.parse(readFileSync(`test/app/runtime/workflows/changes/open-runs-${release}.json`, 'utf8'))
 const STATE = { rate: 2, rounds: 0, seats: 5, refusals: 1, tips: 1_000, count: 4, fees: 5 }
 
 const RELEASES = [
@@ -26,13 +26,16 @@ async function finishRuns(app: App): Promise<unknown[]> {
   return results
 }
 
-it.each(RELEASES)('the runs that 0.4.0 has left open finish correctly under %s', (_, isChanged, expected) =>
+// 0.5.0 has not converted the journals of 0.4.0, so its clusters can hold both.
+const CASES = ['0.4.0', '0.5.0'].flatMap((release) => RELEASES.map((each) => [release, ...each] as const))
+
+it.each(CASES)('the runs that %s has left open finish correctly under %s', (release, _, isChanged, expected) =>
   withHost([], async ({ cluster, addHost }) => {
     const { db, clock } = cluster
     // The rows are from the first seconds of another simulation.
     await clock.sleep('5s')
     await Promise.all(
-      rows.map(([key, value]) => db.put(key, Buffer.from(value, 'base64'), { codec: 'msgpack', raw: true })),
+      rowsOf(release).map(([key, value]) => db.put(key, Buffer.from(value, 'base64'), { codec: 'msgpack', raw: true })),
     )
     await addHost([planOf({ isChanged })])
     // The first client has the same id as in that simulation, so its calls would look like retries.

@@ -1,6 +1,6 @@
 /**
- * The code of the runs in open-runs.json. That file has the rows of their shard, as Holdfast 0.4.0 (e282fae8) stored them
- * after `leaveOpen`. It must never be written again by a later release.
+ * The code of the runs in open-runs-*.json. Those files have the rows of their shard, as Holdfast 0.4.0 (e282fae8) and
+ * 0.5.0 (8e6e91e8) stored them after `leaveOpen`. They must never be written again by a later release.
  */
 import { z } from 'zod'
 import { type App, RejectedError, workflow } from '../../../../../src/app/index.js'
