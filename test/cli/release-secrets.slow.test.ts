@@ -59,6 +59,17 @@ it.each(['123', 'hunter2', 'postgres://shop:hunter2@db/shop', '{"user":"shop","p
   },
 )
 
+it('a short secret is encrypted after --allow-short, with a warning', async () => {
+  const result = await asDeployer('env set shop PARTNER --secret --allow-short', 'hello\n')
+  expect(result).toMatchObject({ exit: 0, err: expect.stringContaining('errors will not mask it') })
+  expect((await readSpec(shop())).env).toHaveProperty('PARTNER.secret')
+})
+
+it('--allow-short does not store a plain variable', async () => {
+  const result = await asDeployer('env set shop PIN=1234 --allow-short')
+  expect(result).toMatchObject({ exit: 2, err: expect.stringContaining('needs --secret') })
+})
+
 // Each test continues where the one before it ended.
 describe('a deploy', () => {
   it('leaves out the key.txt of the guide, and names what it adds', async () => {

@@ -31,7 +31,7 @@ const STATE_PER_COPY = {
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
   "only the host's copy trims logs and output": ['lastActions', 'lastTrims', 'sinceFreeze'],
   "only the host's copy loads runs": ['stuckRuns'],
-  "only the host's copy runs batches of consumers": ['probed', 'warnedConsumers'],
+  "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [
     'lastRepair',
     'openGuards',

@@ -26,8 +26,8 @@ const PORT_MODULES = [
   'test/sim/store',
 ]
 
-/** SHA-256 is a pure function, and reducers, which have no ports, need it. */
-const HASH_MODULE = 'src/app/model/workflow/state/digest.ts'
+/** SHA-256 is a pure function, and reducers and commands, which have no ports, need it. */
+const HASH_MODULES = ['src/app/model/workflow/state/digest.ts', 'src/app/model/entity/escaped-name.ts']
 
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {
@@ -105,7 +105,7 @@ describe('pure folders', () => {
     const violations = readSources(module).flatMap((source) =>
       source.imports
         .filter(({ specifier }) => !specifier.startsWith('.'))
-        .filter(({ specifier }) => !(source.path === HASH_MODULE && specifier === 'node:crypto'))
+        .filter(({ specifier }) => !(HASH_MODULES.includes(source.path) && specifier === 'node:crypto'))
         .map(({ specifier, line }) => `${source.path}:${line} imports ${specifier}: take it as a port`),
     )
     expect(violations).toEqual([])

@@ -2,7 +2,7 @@ breaks: a replay delivers outcomes in the order of the journal
 standsFor: a Promise.race that has another winner after a crash
 killedBy:
   test: test/app/runtime/workflows/lost-outcomes
-  title: is no error if the wait wins another race
+  title: is no warning if the wait wins another race
 edits:
   - file: src/app/runtime/worker/functions/journaled-execution.ts
     text: |-

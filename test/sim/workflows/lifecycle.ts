@@ -62,7 +62,7 @@ export class LifecycleWorkload {
         },
       },
     )
-    this.consumer = consumer('visits', { source: this.entity }, async (commits, ctx) => {
+    this.consumer = consumer('visits', { source: this.entity, partitions: 1 }, async (commits, ctx) => {
       for (const { id, revision, events, deleted = false } of commits) {
         const recorded: Recorded = { revision, token: events[0]?.[1] ?? null, isDeletion: deleted }
         ctx.put([id], [...((await ctx.get<Recorded[]>([id])) ?? []), recorded])

@@ -11,13 +11,17 @@ const hostOf = (...modules: object[]) => ({ name: 'test', modules, limits })
 
 /** Defines a consumer that stores a line for each commit. `before` runs first, and may wait or throw. */
 function mirror(options: Omit<ConsumerOptions<unknown>, 'source'> = {}, before = (_id: string): unknown => null) {
-  return consumer('mirror', { source: Short, from: 'state', ...options, withState: true }, async (batch, ctx) => {
-    for (const { id, state, initial, deleted } of batch) {
-      await before(id)
-      const line = deleted ? 'deleted' : `${initial ? 'initial ' : ''}[${state.items}]`
-      ctx.put([id], [...((await ctx.get<string[]>([id])) ?? []), line])
-    }
-  })
+  return consumer(
+    'mirror',
+    { source: Short, from: 'state', partitions: 1, ...options, withState: true },
+    async (batch, ctx) => {
+      for (const { id, state, initial, deleted } of batch) {
+        await before(id)
+        const line = deleted ? 'deleted' : `${initial ? 'initial ' : ''}[${state.items}]`
+        ctx.put([id], [...((await ctx.get<string[]>([id])) ?? []), line])
+      }
+    },
+  )
 }
 
 async function linesOf(app: App): Promise<Record<string, string[]>> {
