@@ -74,7 +74,9 @@ function listCommand(context: Context): Command {
     .argument('[type]', 'only entities of this type')
     .option('--suspended', 'only entities that accept no calls because their code failed')
     .addOption(
-      new Option('--failing', 'list failing timers and loads, blocked outboxes, large entities').conflicts('suspended'),
+      new Option('--failing', 'list failing timers and loads, blocked outboxes, large entities, NaNs').conflicts(
+        'suspended',
+      ),
     )
     .option('--limit <n>', 'print at most this many, or all with 0', integer({ min: 0 }), 100)
     .addOption(appOption('only entities of this app'))
@@ -102,7 +104,7 @@ async function* listEntities(
   { suspended, failing }: ListOptions,
 ): AsyncGenerator<{ id: string; failure?: EntityFailure }> {
   if (failing) {
-    for (const kind of ['timer', 'tick', 'presence', 'load', 'outbox', 'size'] as const)
+    for (const kind of ['timer', 'tick', 'presence', 'load', 'outbox', 'size', 'nan'] as const)
       yield* listFailures(db, type, kind)
   } else {
     for await (const id of entityIds(db, type, suspended ? 'suspended' : 'all')) yield { id }

@@ -19,8 +19,7 @@ export function problemsText(problems: readonly Problem[]): string {
 function commandFor({ kind, type, category }: Problem): string | null {
   if (kind === 'noHost') return 'host list'
   if (kind === 'suspended') return `entity list ${type} --suspended`
-  if (kind === 'timer' || kind === 'presence' || kind === 'tick' || kind === 'load' || kind === 'size')
-    return `entity list ${type} --failing`
+  if (['timer', 'presence', 'tick', 'load', 'size', 'nan'].includes(kind)) return `entity list ${type} --failing`
   if (kind === 'outbox') return `outbox list ${type}`
   if (kind === 'deadLetter') return `dead-letter list ${type}`
   if (kind === 'index') return `index list ${type}`

@@ -19,7 +19,7 @@ export interface AttentionItem {
 }
 
 /** These may pass without an operator, or do no harm yet. */
-const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'size', 'unchecked']
+const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'size', 'nan', 'unchecked']
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
@@ -29,6 +29,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   presence: 'Inspect and retry',
   load: 'Inspect and retry',
   size: 'Show the entities',
+  nan: 'Show the entities',
   suspended: 'Inspect and resume',
   outbox: 'Show the senders',
   deadLetter: 'Resend or discard',
@@ -180,6 +181,7 @@ function repairUrl({ kind, app, type, id }: Problem): string {
     case 'presence':
     case 'load':
     case 'size':
+    case 'nan':
     case 'suspended':
     case 'outbox':
       return urlOf(PATHS.entities, { app, type, only: kind })

@@ -45,7 +45,7 @@ interface ContextEntity {
   readonly pending: PendingWork
   readonly incarnations: Incarnations
   readonly driverData: unknown
-  changeState(reducer: (state: object) => void, event: unknown): Uint8Array | null
+  changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
 /**
@@ -206,11 +206,10 @@ export class HandlerContext {
     // `copy` is a function. Each call of it returns a copy of the checked data.
     const copy = this.#execution.acceptEvent(data, limits, this.#owner)
     commit.events ??= []
-    const event = copy()
-    commit.events.push(data === undefined ? [name] : [name, event])
+    commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
       // The reducer gets its own copy, because it may mutate the data.
-      const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()), event)
+      const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()))
       if (this.#execution.recordsDeltas) commit.deltas ??= []
       if (delta !== null) commit.deltas!.push(delta)
       this.#access?.refresh()

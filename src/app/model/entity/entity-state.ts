@@ -42,6 +42,8 @@ export class EntityState {
    * loaded.
    */
   readonly loadedBackfills: number
+  /** Whether a reducer has stored NaN since the load. It may be gone again. */
+  hasStoredNaN = false
 
   constructor(value: unknown, unmigrated: UnmigratedState | null = null, loadedBackfills = 0) {
     this.#decoded = value
@@ -77,8 +79,10 @@ export class EntityState {
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
-  change(execution: Execution, cost: ReducerCost, reducer: (state: object) => void, event: unknown): Uint8Array | null {
-    const delta = execution.reduce(this.value as object, cost, reducer, event)
+  change(execution: Execution, cost: ReducerCost, reducer: (state: object) => void): Uint8Array | null {
+    const delta = execution.reduce(this.value as object, cost, reducer, () => {
+      this.hasStoredNaN = true
+    })
     if (delta === null) return null
     this.#frozen?.onChanged(delta)
     this.#indexEntries?.onChanged(delta)

@@ -21,7 +21,7 @@ export interface Execution {
   /** Checks the data of an emitted event. Returns a function that gives each of its users a value that is safe to keep. */
   acceptEvent(data: unknown, limits: AppLimits, owner: Owner): () => unknown
   /** Runs a reducer on the state. Returns the encoded delta, or null if there is none to store. */
-  reduce(state: object, cost: ReducerCost, reducer: (state: object) => void, event: unknown): Uint8Array | null
+  reduce(state: object, cost: ReducerCost, reducer: (state: object) => void, onNaN?: () => void): Uint8Array | null
   /** Whether `reduce` reports every change as a delta. If not, a load runs the reducers again. */
   readonly recordsDeltas: boolean
 }

@@ -53,7 +53,7 @@ export function loadState(
       value = migrate(definition, value, version)
       version = schemaVersion
       for (const event of commit.events ?? [])
-        executionOf(definition).reduce(value as object, cost, reducerFor(definition, event), event[1])
+        executionOf(definition).reduce(value as object, cost, reducerFor(definition, event))
     }
     // Deltas need no migration first, because they are always of the snapshot's version. A commit that raises the
     // version writes a new snapshot, and so starts a new tail. That includes the first commit after a migration for the

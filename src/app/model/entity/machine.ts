@@ -239,6 +239,10 @@ export class EntityMachine {
     return this.#state.isMigratedInMemory
   }
 
+  get hasStoredNaN(): boolean {
+    return this.#state.hasStoredNaN
+  }
+
   /** Whether the outbox exceeds its hard limit. Backpressure prevents that, unless entities send messages in a cycle. */
   get isOutboxExhausted(): boolean {
     return this.limits.exceeds('outboxBytesMax', this.#pending.messageBytes)
@@ -523,14 +527,14 @@ export class EntityMachine {
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
-  changeState(reducer: (state: object) => void, event: unknown): Uint8Array | null {
-    return this.#state.change(executionOf(this.definition), this.#log.snapshots, reducer, event)
+  changeState(reducer: (state: object) => void): Uint8Array | null {
+    return this.#state.change(executionOf(this.definition), this.#log.snapshots, reducer)
   }
 
   /** Applies stored events to the state with this definition's reducers, without taking a step. */
   replayEvents(events: readonly StoredEvent[]): void {
     for (const event of events) {
-      this.changeState(reducerFor(this.definition, event), event[1])
+      this.changeState(reducerFor(this.definition, event))
       this.#state.keepChanges()
     }
   }

@@ -234,18 +234,25 @@ export interface Suspension {
 
 /**
  * A timer, tick or presence handler that throws, a receiver that does not take messages, or a state that the code cannot
- * load. `size` is only a warning, that the entity has passed half of a limit.
+ * load.
  */
-export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load' | 'size'
+export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load' | WarningKind
+
+/** The entity still works, but has passed half of a limit, or has stored NaN. */
+export type WarningKind = 'size' | 'nan'
+
+export function isWarning(kind: FailureKind): kind is WarningKind {
+  return kind === 'size' || kind === 'nan'
+}
 
 /** Why an entity cannot make progress. See `FailureIndex`. */
 export interface EntityFailure {
   readonly kind: FailureKind
-  /** The name of the timer or caller, the receiver as `type/id`, or the large part. It is empty for a tick or a load. */
+  /** The name of the timer or caller, the receiver as `type/id`, or the part with a warning. It is empty for a tick or a load. */
   readonly subject: string
   /** The oldest message that waits for the receiver. */
   readonly messageId?: string
-  /** When the timer was due, the message was sent, the first load failed, or the size was first reported. */
+  /** When the timer was due, the message was sent, the first load failed, or the warning was first reported. */
   readonly since: number
   readonly error: string
   readonly stack?: string

@@ -280,8 +280,7 @@ export interface LiveOptions<S, E, W, I, LV> {
   readonly migrations?: Readonly<Record<number, (old: never, state: Immutable<S>) => object | null>>
   /**
    * Changes the live state in place. It is never replayed, so it may use randomness. A tick that throws changes nothing,
-   * and is retried like a timer. It also fails if it leaves NaN, a value that cannot be stored, or one object in two
-   * places.
+   * and is retried like a timer. It also fails if it leaves a value that cannot be stored, or one object in two places.
    */
   readonly tick: (ctx: TickContext<S, E, I>, state: NoInfer<W>) => void
   /** Read-only functions of the live state, for pages to watch. See {@link View}. */

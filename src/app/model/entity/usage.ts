@@ -1,7 +1,7 @@
 /** How much of its size limits an entity uses. Operators are warned of one that passes half of a limit (decision 0200). */
 
-/** The most entities of a shard that get a warning. The warnings are stored with failures, and must leave room for those. */
-export const LARGE_ENTITIES_MAX = 100
+/** The most entities of a shard that get each kind of warning. The warnings are stored with failures, and must leave room for those. */
+export const WARNED_ENTITIES_MAX = 100
 
 /** The use of one limit. */
 export interface Usage {

@@ -407,7 +407,7 @@ class ShardCheck {
     this.#checkTimerIndex(log)
     this.#checkTimers(id, pending?.timers ?? [])
     for (const failure of this.#failures.get(id) ?? [])
-      if (failure.kind === 'presence' || failure.kind === 'tick')
+      if (failure.kind === 'presence' || failure.kind === 'tick' || failure.kind === 'nan')
         this.#report('warnings', id, describeEntityFailure(failure))
     const messages = [...(pending?.messages.values() ?? [])]
     const run = listing && (state as RunEntityState).run

@@ -16,6 +16,7 @@ import { messageOf } from '../../model/entity/outcome.js'
 import {
   type EntityTypeRow,
   type FailureKind,
+  isWarning,
   keys,
   parseIdIndexKey,
   parseTimerKey,
@@ -25,7 +26,7 @@ import {
   type Suspension,
   shardNumber,
 } from '../../model/entity/rows.js'
-import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
+import { WARNED_ENTITIES_MAX } from '../../model/entity/usage.js'
 import { describeNotReady, readIndexStatuses } from '../storage/indexes/status.js'
 import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'
@@ -49,6 +50,7 @@ const NAMES = {
   presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
   load: ['entity that cannot be loaded', 'entities that cannot be loaded'],
   size: ['entity near a size limit', 'entities near a size limit'],
+  nan: ['entity with NaN in its state', 'entities with NaN in their states'],
   suspended: ['suspended entity', 'suspended entities'],
   outbox: ['blocked outbox', 'blocked outboxes'],
   deadLetter: ['dead letter', 'dead letters'],
@@ -101,6 +103,7 @@ const CHECKS: Record<EntityCategory, readonly Check[]> = {
     ...COMMON_CHECKS,
     findDeadLetters,
     findFailures('size'),
+    findFailures('nan'),
   ],
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
@@ -173,7 +176,7 @@ function findFailures(kind: FailureKind): Check {
     // A shard records only a limited number of failures, so there may be more if one has reached that limit.
     const isFull = ({ failures = {} }: ShardRecord) =>
       sum(Object.values(failures)) >= COUNTED_ROWS_MAX ||
-      (kind === 'size' && (failures.size ?? 0) >= LARGE_ENTITIES_MAX)
+      (isWarning(kind) && (failures[kind] ?? 0) >= WARNED_ENTITIES_MAX)
     const isPartial = records.some((record) => record !== undefined && isFull(record))
     return [{ kind, count, isPartial, id: first.id, cause: describeEntityFailure(first.failure) }]
   }

@@ -41,7 +41,7 @@ import { EntityOutbox } from './outbox.js'
 import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import type { HostServices, ShardServices } from './services.js'
-import type { SizeWarnings } from './size-warnings.js'
+import type { StateWarnings } from './state-warnings.js'
 import { StepRunner } from './step-runner.js'
 import { EntityTimers } from './timers.js'
 import { EntityWatchers } from './watch/entity-watchers.js'
@@ -57,7 +57,7 @@ export interface ParentShard extends ShardServices {
   readonly driver: ShardDriver<Activation> | null
   readonly activations: ReadonlyMap<string, Activation>
   readonly failures: FailureIndex
-  readonly sizeWarnings: SizeWarnings
+  readonly stateWarnings: StateWarnings
   readonly indexes: ShardIndexes
   readonly presenceSweeper: PresenceSweeper
   readonly ticker: Ticker
@@ -274,7 +274,7 @@ export class Activation implements ActiveEntity {
     shard.commits.afterCommit(() => this.#onStepCommitted(step))
     this.#watchers?.record(machine, step, author)
     if (step.commit.deleted) this.live?.onDeleted(step.revision)
-    shard.sizeWarnings.check({ machine, live: this.live })
+    shard.stateWarnings.check({ machine, live: this.live })
     this.live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)
   }
@@ -401,7 +401,7 @@ export class Activation implements ActiveEntity {
     this.#watchers?.sweep(nowMs, retained)
     if (this.#watchers?.isEmpty) this.#watchers = null
     this.live?.views.watchers.sweep(nowMs, retained)
-    this.shard.sizeWarnings.sweep(this)
+    this.shard.stateWarnings.sweep(this)
 
     const { quarantine } = this.guard
     if (this.#phase.kind === 'failed' && (wasUsed || this.#phase.isProvisional)) {
@@ -460,7 +460,7 @@ export class Activation implements ActiveEntity {
     this.#maybeOpenOutbox(machine)
     shard.failures.onProgress(key.id, machine.pending)
     this.#entries.reconcile(machine)
-    shard.sizeWarnings.check(this)
+    shard.stateWarnings.check(this)
     shard.host.memory.grow(0, this.bytes)
     // An aborted step cannot write a snapshot, so a series of them would make each reload longer than the last.
     const snapshot = isReload ? machine.maybeCatchUpSnapshot(shard.nowMs()) : null

@@ -4,11 +4,13 @@ import type { PresenceChange } from '../../model/entity/presence.js'
 import {
   type EntityFailure,
   type FailureKind,
+  isWarning,
   keys,
   type PendingMessage,
   parseIdIndexKey,
+  type WarningKind,
 } from '../../model/entity/rows.js'
-import { LARGE_ENTITIES_MAX } from '../../model/entity/usage.js'
+import { WARNED_ENTITIES_MAX } from '../../model/entity/usage.js'
 import { encode } from '../../model/entity/values.js'
 import { describeFailure, failureLines } from '../../model/workflow/errors/failure.js'
 import type { ShardServices } from './services.js'
@@ -23,7 +25,7 @@ const TEXT_LENGTH_MAX = 1_500
 /**
  * Stores why the entities of a shard cannot make progress. A timer or another background handler that fails commits
  * nothing, so the log does not show the failure. The shard record counts the failing entities, so that a reader finds
- * them without visiting the others (decision 0089). The warnings of `SizeWarnings` are stored in the same way.
+ * them without visiting the others (decision 0089). The warnings of `StateWarnings` are stored in the same way.
  *
  * The rows are only for operators. No decision of a host depends on them.
  */
@@ -38,7 +40,7 @@ export class FailureIndex {
   /**
    * Takes over the rows that earlier owners have written. It calls `recheck` with the id of each failing entity. That
    * must make the entity call `onProgress`, which removes the failures that have ended meanwhile. An entity that only
-   * has size warnings need not be loaded for that.
+   * has warnings need not be loaded for that.
    */
   load(recheck: (id: string, options: { needsLoad: boolean }) => void): void {
     const shard = this.#shard
@@ -59,7 +61,7 @@ export class FailureIndex {
       // Whether onConnect or onDisconnect is due depends on the open sockets, which only the earlier owner knew. If such
       // a handler is still due and still fails, it is reported again.
       for (const [id, failures] of rows) this.#remove(id, (each) => each.kind === 'presence' && failures.includes(each))
-      for (const [id, failures] of rows) recheck(id, { needsLoad: failures.some(({ kind }) => kind !== 'size') })
+      for (const [id, failures] of rows) recheck(id, { needsLoad: failures.some(({ kind }) => !isWarning(kind)) })
     }
     shard.read(read, { done, failed: shard.end })
   }
@@ -100,15 +102,19 @@ export class FailureIndex {
     this.#report(id, failure)
   }
 
-  onNearLimit(id: string, part: string, text: string): void {
-    const failures = this.#failures.get(id)
-    if (failures === undefined && (this.#shard.fence.summary.failures?.size ?? 0) >= LARGE_ENTITIES_MAX) return
-    const since = failures?.find(({ kind, subject }) => kind === 'size' && subject === part)?.since
-    this.#report(id, { kind: 'size', subject: part, since: since ?? this.#shard.nowMs(), error: text })
+  warningOf(id: string, kind: WarningKind, part: string): EntityFailure | undefined {
+    return this.#failures.get(id)?.find((each) => each.kind === kind && each.subject === part)
   }
 
-  onFarFromLimit(id: string, part: string): void {
-    if (this.#failures.has(id)) this.#remove(id, ({ kind, subject }) => kind === 'size' && subject === part)
+  /** Stores a warning about a part of an entity, or removes it if `text` is null. */
+  setWarning(id: string, kind: WarningKind, part: string, text: string | null): void {
+    const known = this.warningOf(id, kind, part)
+    if (text === null) {
+      if (known !== undefined) this.#remove(id, (each) => each === known)
+      return
+    }
+    if (!this.#failures.has(id) && (this.#shard.fence.summary.failures?.[kind] ?? 0) >= WARNED_ENTITIES_MAX) return
+    this.#report(id, { kind, subject: part, since: known?.since ?? this.#shard.nowMs(), error: clip(text) })
   }
 
   /**
@@ -169,7 +175,7 @@ function isPending(
 ): boolean {
   // The *tick* of a game loop runs only while callers are *present*, which means that they watch the entity.
   if (kind === 'tick') return present.size > 0
-  if (kind === 'presence' || kind === 'size') return true
+  if (kind === 'presence' || isWarning(kind)) return true
   if (kind === 'timer') return timers.dueMsOf(subject) === since
   return kind === 'outbox' && messages.has(messageId!)
 }

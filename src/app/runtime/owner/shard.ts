@@ -44,7 +44,7 @@ import type { OwnershipChecker, PreparedClaim } from './ownership-checker.js'
 import { PresenceSweeper } from './presence/sweeper.js'
 import { serveRequest } from './requests.js'
 import type { HostServices, ReadCallbacks } from './services.js'
-import { SizeWarnings } from './size-warnings.js'
+import { StateWarnings } from './state-warnings.js'
 import { StoredIds } from './stored-ids.js'
 
 /** What a shard uses of its `ShardOwner`. */
@@ -73,7 +73,7 @@ export class Shard implements ParentShard {
   readonly storedIds: StoredIds
   readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
-  readonly sizeWarnings: SizeWarnings = new SizeWarnings(this)
+  readonly stateWarnings: StateWarnings = new StateWarnings(this)
   readonly indexes: ShardIndexes = new ShardIndexes(this, () => this.indexBuilder.wake())
   readonly indexBuilder: IndexBuilder
   readonly ticker: Ticker = new Ticker(this)
@@ -421,7 +421,7 @@ export class Shard implements ParentShard {
     if (activation === undefined && needsLoad) this.setAlarm(id, 0)
     if (activation === undefined || activation.machine === null) return
     this.failures.onProgress(id, activation.machine.pending)
-    this.sizeWarnings.check(activation)
+    this.stateWarnings.check(activation)
   }
 
   /** The shard was last claimed by a newer version of the type. This host may take it only if no host runs that one. */

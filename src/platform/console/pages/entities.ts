@@ -46,6 +46,11 @@ const PROBLEM_LISTS = {
       'They work until they reach the limit. After a deploy that shrinks them, each is measured again at its next use.',
     button: null,
   },
+  nan: {
+    title: 'States with NaN',
+    advice: 'They keep working. After a deploy that corrects them, each is checked again at its next use.',
+    button: null,
+  },
   suspended: {
     title: 'Suspensions',
     advice: 'Nothing runs in a suspended entity. Deploy a fix, and then resume it.',

@@ -8,6 +8,7 @@ import {
   type EntityFailure,
   type EntityKey,
   entityName,
+  isWarning,
   keys,
 } from '../../../app/model/entity/rows.js'
 import { storedStateOf } from '../../../app/model/entity/stored-state.js'
@@ -122,7 +123,7 @@ function suspensionNote(params: EntityParams, suspension: StoredEntity['suspensi
 
 function failureNote(params: EntityParams, failure: EntityFailure): Content {
   const { kind, subject, since, stack } = failure
-  if (kind === 'size') return note('warn', html`<div class="sentence">${describeEntityFailure(failure)}</div>`)
+  if (isWarning(kind)) return note('warn', html`<div class="sentence">${describeEntityFailure(failure)}</div>`)
   const receivers = [subject, subject.split('/', 1)[0]!]
   return note('bad', [
     html`<div class="sentence">${describeEntityFailure(failure)}</div>`,
@@ -163,7 +164,7 @@ async function readLastDeadLetterError({ db }: ConsoleRequest, { shard, id }: En
 
 /** A failure that is still going on is more recent than any failed command. */
 function lastError(params: EntityParams, latest: readonly HistoryRow[], failures: readonly EntityFailure[]): Content {
-  const ongoing = failures.findLast(({ kind }) => kind !== 'size')
+  const ongoing = failures.findLast(({ kind }) => !isWarning(kind))
   if (ongoing !== undefined) return ongoing.error
   for (const { revision, commit } of latest) {
     const isCommand = commit.cause.kind === 'call' && !commit.cause.call.name.startsWith(':')

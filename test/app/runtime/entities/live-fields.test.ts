@@ -26,10 +26,9 @@ interface Release {
   readonly start: (seats: readonly string[]) => object
   /** Changes the world in the first tick of this release's host. */
   readonly play?: (world: World) => unknown
-  readonly everyTick?: (world: World) => unknown
 }
 
-function roomOf({ version = 1, durableMigrations = {}, migrations = {}, start, play, everyTick }: Release) {
+function roomOf({ version = 1, durableMigrations = {}, migrations = {}, start, play }: Release) {
   let hasPlayed = false
   return entity(
     'room',
@@ -49,7 +48,6 @@ function roomOf({ version = 1, durableMigrations = {}, migrations = {}, start, p
           state.ticks++
           if (!hasPlayed) play?.(state.world)
           hasPlayed = true
-          everyTick?.(state.world)
         },
         views: {},
       },
@@ -171,11 +169,6 @@ describe('the ticks fail, and keep the live state,', () => {
     ],
     ['if a field is renamed', runners(() => ({ left: 0 })), 'world.runners[].left may replace world.runners[].x'],
     ['if a field changes its type', runners(() => ({ x: [0] })), 'world.runners[].x has changed from number to array'],
-    [
-      'if they compute with a field that initialState does not show',
-      { start: moved.start, everyTick: (world) => world.runners[2]!.fuel!-- },
-      'state.world.runners[2].fuel is NaN',
-    ],
   ])('%s', async (_, next, error) => {
     expect(await playThrough(moved, next)).toEqual({
       world: { runners: [{ x: 0 }, { x: 0 }, { x: 7 }] },

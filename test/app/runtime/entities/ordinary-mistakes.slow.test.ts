@@ -82,68 +82,6 @@ describe('a change of the state', () => {
     }))
 })
 
-describe('a reducer that computes with a field that stored items lack', () => {
-  const initialState = () => ({ total: 0, lines: [{ price: 5 } as { price: number; quantity: number }] })
-  type Reducer = (state: ReturnType<typeof initialState>) => unknown
-
-  it.each<[string, Reducer]>([
-    ['in place', ({ lines }) => lines[0]!.quantity++],
-    ['in a sum', (state) => Object.assign(state, { total: state.lines.reduce((sum, line) => sum + line.quantity, 0) })],
-    ['twice', ({ lines }) => [lines[0]!.quantity++, lines[0]!.quantity++]],
-    ['in a new item', ({ lines }) => lines.push({ price: 1, quantity: 2 * lines[0]!.quantity })],
-  ])('fails instead of storing NaN %s', (_, reducer) => {
-    const cart = testEntity(cartOf(initialState, { reducer }))
-    expect(() => cart.call.change()).toThrow(/NaN.*"quantity"/)
-    expect(cart.state).toEqual(initialState())
-  })
-
-  it('works with a default', () => {
-    const reducer: Reducer = (state) => Object.assign(state, { total: 5 * (state.lines[0]!.quantity ?? 1) })
-    const cart = testEntity(cartOf(initialState, { reducer }))
-    cart.call.change()
-    expect(cart.state).toMatchObject({ total: 5 })
-  })
-})
-
-describe('a reducer that looks up a missing key may store NaN', () => {
-  type State = { unit?: string; sum: number; means: Record<string, number[]> }
-  const Sensor = entity(
-    'sensor',
-    {
-      initialState: (id): State => ({ sum: id === 'broken' ? Number.NaN : 0, means: {} }),
-      events: {
-        measured(state, { value }: { value: number }) {
-          state.sum += state.unit === 'kW' ? 1_000 * value : value
-        },
-        opened(state, day: string) {
-          state.means[day] ??= [Number.NaN]
-        },
-      },
-    },
-    {
-      commands: {
-        measure: (ctx, value: number) => ctx.emit('measured', { value }),
-        open: (ctx, day: string) => ctx.emit('opened', day),
-      },
-    },
-  )
-
-  it.each([
-    ['its event', 'new', Number.NaN],
-    ['the stored state', 'broken', 1],
-  ])('that comes from %s', (_, id, value) => {
-    const sensor = testEntity(Sensor, id)
-    sensor.call.measure(value)
-    expect(sensor.state.sum).toBeNaN()
-  })
-
-  it('once it has given that key a default', () => {
-    const sensor = testEntity(Sensor)
-    sensor.call.open('monday')
-    expect(sensor.state.means).toEqual({ monday: [Number.NaN] })
-  })
-})
-
 it.each([undefined, 'EUR', { timeout: '1s' }])(
   'a command accepts %j for a parameter that a deploy has removed',
   (surplus) => {

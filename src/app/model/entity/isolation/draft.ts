@@ -15,7 +15,6 @@ import { cloneValue, encode } from '../values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'
-import { NaNOrigin } from './nan-origin.js'
 import { copyOfLeaf, isLeaf } from './read-only.js'
 import { addRecord, changedConstantError, findRecord } from './shared-objects.js'
 import { isObject, type StateNode, stateError, targetOf } from './state-proxy.js'
@@ -40,7 +39,7 @@ export interface ReducerCost {
  * values that shares no object with anything else. The time this takes depends on what the reducer accesses, not on the
  * size of the state. See decision 0052.
  *
- * @param event - The data that the reducer gets.
+ * @param onNaN - Called if the reducer has stored NaN.
  * @returns The encoded delta from the old state to the new one, or null if the reducer has changed nothing.
  * @throws If the reducer throws or breaks a rule. The state must then be discarded.
  */
@@ -48,13 +47,14 @@ export function reduce(
   state: object,
   cost: ReducerCost,
   reducer: (draft: object) => void,
-  event?: unknown,
+  onNaN?: () => void,
 ): Uint8Array | null {
-  const draft = new Draft(event)
+  const draft = new Draft()
   try {
     reducer(draft.wrap(state, 0))
     draft.finish(state)
     cost.addedBytes += draft.addedBytes
+    if (draft.hasStoredNaN) onNaN?.()
   } finally {
     draft.close()
   }
@@ -85,20 +85,16 @@ interface OwnLeaf {
 class Draft implements DraftAccess, ReducerTrace {
   operations = 0
   addedBytes = 0
+  hasStoredNaN = false
   readonly #nodes = new Map<object, DraftNode>()
   readonly #external = new Map<object, Contents>()
   /** The state's own dates and byte arrays that the reducer has read. They have no proxy, but are not external. */
   #ownLeaves: Map<object, OwnLeaf> | null = null
   #isClosed = false
   #hasChangedConstant = false
-  readonly #nanOrigin: NaNOrigin
   /** The objects without a node that `finish` has visited, and its current position. */
   readonly #visited = new Set<object>()
   readonly #path: string[] = ['state']
-
-  constructor(event: unknown) {
-    this.#nanOrigin = new NaNOrigin(event)
-  }
 
   wrap(target: object, depth: number): object {
     if (this.#external.size > 0 && this.#external.has(target)) return target
@@ -130,12 +126,7 @@ class Draft implements DraftAccess, ReducerTrace {
     if (this.#isClosed) throw stateError('the state was changed after its reducer returned; keep no reference to it')
     node.usedKeys ??= new Map()
     node.usedKeys.set(keyIn(node, key), true)
-    this.#nanOrigin.onWrite(key, value)
     return isObject(value) ? this.#admit(value) : value
-  }
-
-  onMissingOrNaN(key: unknown, value: unknown): void {
-    this.#nanOrigin.onRead(key, value)
   }
 
   usageOf(container: object): DraftNode | undefined {
@@ -186,7 +177,7 @@ class Draft implements DraftAccess, ReducerTrace {
     if (!isObject(value)) {
       this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
       if (typeof value !== 'number') expectStorablePart(value, this.#path)
-      else if (Number.isNaN(value)) this.#expectIntendedNaN()
+      else if (Number.isNaN(value)) this.hasStoredNaN = true
       return value
     }
     const object = this.#admit(value)
@@ -293,16 +284,6 @@ class Draft implements DraftAccess, ReducerTrace {
     if (depth > DEPTH_MAX) throw this.#tooDeep()
     for (const inner of value instanceof Map ? value.values() : Object.values(value))
       this.#expectDepth(inner, depth + 1)
-  }
-
-  /** A state may hold NaN. But after a read of a missing field, it is the mark of a forgotten default or migration. */
-  #expectIntendedNaN(): void {
-    const missingKey = this.#nanOrigin.missingKey()
-    if (missingKey === null) return
-    const problem = `${formatPath(this.#path)} would be NaN, after reading ${JSON.stringify(missingKey)}, which the state lacks`
-    throw stateError(
-      `${problem}; give it a default with ??, or raise the version and add it in a migration. If NaN is intended, store null`,
-    )
   }
 
   #tooDeep(): Error {

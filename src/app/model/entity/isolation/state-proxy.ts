@@ -8,8 +8,6 @@ export interface StateAccess {
   operations: number
   /** Returns what the code gets for `value`, which is stored in `node` under `key`. */
   read(node: StateNode, key: unknown, value: object): object
-  /** Called when the code reads a property or a key of a map that has no value, or NaN. */
-  onMissingOrNaN?(key: unknown, value: unknown): void
   /** Called before every change, with no value for a removal. Returns what to store, or throws. */
   write(node: StateNode, key: unknown, value?: unknown): unknown
 }
@@ -126,8 +124,6 @@ export class StateNode implements ProxyHandler<object> {
 
   #read(key: unknown, value: unknown): unknown {
     this.#access.operations++
-    if ((value === undefined || Number.isNaN(value)) && typeof key !== 'symbol')
-      this.#access.onMissingOrNaN?.(key, value)
     return isObject(value) ? this.#access.read(this, key, value) : value
   }
 

@@ -8,7 +8,7 @@
  * *sample*. If the baseline is `{ x: 0 }` and the samples are `{ x: 0, speed: 1 }`, then `speed` is new. Several
  * samples are taken, because the function may use random numbers.
  *
- * `findNaN` catches the new fields that this misses, since arithmetic on a missing field yields NaN.
+ * `findNaN` gives a warning for many of the new fields that this misses, since arithmetic on a missing field yields NaN.
  */
 import { isEqualValue, isRecord } from '../equality.js'
 import { kindOf, namesOf } from '../fields.js'

@@ -11,7 +11,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { type HandlerContext, runReducer } from '../context.js'
 import { applyBackfills } from '../fields.js'
 import { freeze } from '../isolation/freeze.js'
-import { isObject, stateError } from '../isolation/state-proxy.js'
+import { isObject } from '../isolation/state-proxy.js'
 import type { EntityMachine, Step } from '../machine.js'
 import { messageOf } from '../outcome.js'
 import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
@@ -22,8 +22,6 @@ import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
 import { WorkingCopy } from './working-copy.js'
 
 export const LIVE_STATE_BYTES_MAX = 256 * 1024
-const NAN_ADVICE =
-  "if it is computed from a field that a deploy has added, raise the entity's version and add the field in live.migrations"
 
 /** The state on which ticks begin, and the row of its origin if that is new. */
 interface Start {
@@ -40,6 +38,8 @@ export class LiveState {
   value: object | null = null
   /** The encoded size of the last checkpoint. */
   bytes = 0
+  /** Where the last tick has left a NaN, or null. It is undefined before the first tick. */
+  nanPlace: string | null | undefined
   readonly #key: EntityKey
   readonly #schemaVersion: number
   /** A checkpoint that another version has written, until a tick has converted it. */
@@ -156,10 +156,7 @@ export class LiveState {
   /** Checks what a tick has left, so that no later checkpoint can fail, and returns its frozen copy. */
   #capture(working: WorkingCopy): object {
     working.adopt()
-    // A deploy may add a field to objects that ticks create, such as bullets. `initialState` has no such objects, so
-    // the restored ones do not get the field. Arithmetic on the missing field then yields NaN, which is reported here.
-    const place = working.hasNaN ? findNaN(working.root) : null
-    if (place !== null) throw stateError(`state${place} is NaN; ${NAN_ADVICE}`)
+    this.nanPlace = working.hasNaN ? findNaN(working.root) : null
     working.hasNaN = false
     const next = freeze(working.root, this.value)
     // Encoding is slow, so it is skipped unless the state has changed and its estimated size is above the limit.

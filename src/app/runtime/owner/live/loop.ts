@@ -54,6 +54,10 @@ export class LiveLoop implements Ticking {
     return this.#state?.bytes ?? 0
   }
 
+  get nanPlace(): string | null | undefined {
+    return this.#state?.nanPlace
+  }
+
   /** Starts or stops the ticks. Call it after every load and step, which may change who is present. */
   followPresence(): void {
     const { machine, shard } = this.#activation
