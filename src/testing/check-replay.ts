@@ -4,10 +4,9 @@ import { workflowOf } from '../app/model/workflow/definitions/definition.js'
 import { journalFrom } from '../app/model/workflow/rows/journal-file.js'
 import { differenceIn } from '../app/runtime/worker/functions/divergence.js'
 import { faultError } from '../app/runtime/worker/functions/execution.js'
-import { replayJournal } from '../app/runtime/worker/functions/replay.js'
+import { callFor, replay } from '../app/runtime/worker/functions/replay.js'
 import { invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
-import { silentLogger } from '../common/base/ports.js'
 
 /**
  * Checks that a workflow function can continue a recorded run. It needs no cluster, and runs no step.
@@ -36,8 +35,7 @@ export async function checkReplay<Input, Result, Signals>(
       'the result of run.journal() or the output of holdfast workflow journal',
     )
   expectSameFunction(definition, recorded)
-  const code = { handler: definition.handler, schemas: definition.runSchemas, logger: silentLogger }
-  const fault = await replayJournal(code, recorded, async () => {})
+  const { fault } = await replay(callFor(definition, recorded), recorded.turns, async () => {})
   if (fault === null) return
   const difference = differenceIn(fault)
   // Any other message has its own advice.

@@ -30,7 +30,7 @@ const partial = workflow('partial', { ...options, onFailure: 'fail' }, async (ct
 const parent = workflow('parent', options, async (ctx, id: string) => ctx.child(partial, id))
 const planWith = (step: string) =>
   workflow('plan', options, async (ctx) => {
-    if (step === 'bill') ctx.patched('tax')
+    if (step === 'bill') ctx.patched('tax', ctx.runId)
     await ctx.sleep('trial', 1)
     if (ctx.runId.startsWith('paid')) await ctx.step(step, () => step)
     await ctx.waitForSignal('end')

@@ -1,4 +1,4 @@
-breaks: a patch becomes true only at the start of an iteration
+breaks: a patch has one answer for each subject
 standsFor: a step that has moved, and runs twice or not at all in the month of the deploy
 killedBy:
   test: test/app/runtime/workflows/changes/patches
@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/patches.ts
     text: |-
-      visit === 'beginsPass' && !this.#deps.hasOpenStepAt(place)
+      answers.get(subject) ??
     replacement: |-
-      !this.#deps.hasOpenStepAt(place)
+      answers.get(subject) ||

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/patches.ts
     text: |-
-      if (this.#maybeApply(name, true)) return true
+      recorded.includes(MARK_PREFIX + name)
     replacement: |-
-      if (this.#maybeApply(name, true) || name !== '') return true
+      name !== ''

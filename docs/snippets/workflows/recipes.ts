@@ -135,3 +135,19 @@ export const digest = workflow('digest', async (ctx, user: string) => {
 export async function notify(app: App, user: string, text: string): Promise<void> {
   await app.start(digest, user, { id: user, reuseId: 'ifEnded', signal: { name: 'event', data: text } })
 }
+
+export const reindex = workflow('reindex', async (ctx) => {
+  const pages: string[] = []
+  const removeHandler = ctx.onSignal('changed', (page: string) => pages.push(page))
+  while (pages.length < 100) {
+    const count = pages.length
+    const hasMore = await ctx.condition(() => pages.length > count, { timeout: '10s' })
+    if (!hasMore) break
+  }
+  removeHandler()
+  await ctx.step('index', () => api.post(`index ${pages.join()}`))
+})
+
+export async function onChange(app: App, site: string, page: string): Promise<void> {
+  await app.start(reindex, undefined, { id: site, reuseId: 'ifEnded', signal: { name: 'changed', data: page } })
+}

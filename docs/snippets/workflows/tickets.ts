@@ -20,7 +20,7 @@ export const ticket = workflow('ticket', { onFailure: 'fail' }, async (ctx, cent
   const seats = ctx.call(Seats, 'tonight')
   await seats.add(1).compensate((undo) => undo.call(Seats, 'tonight').add(-1))
   await ctx.run(charge, cents).compensate((undo) => undo.run(refund))
-  if (ctx.patched('receipt')) await ctx.step('receipt', () => mail.send(`You paid ${cents}`))
+  if (ctx.patched('receipt', ctx.runId)) await ctx.step('receipt', () => mail.send(`You paid ${cents}`))
 })
 
 export const tally = workflow('tally', async (ctx, total: number) => {

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
 import { findDifference, isEqualValue } from '../model/entity/equality.js'
 import { validate, validateArguments } from '../model/entity/schema.js'
+import { hashOf } from '../model/workflow/state/value-hash.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'
 
@@ -59,6 +60,22 @@ export function validateClientValue(
       throw error
     }
   }
+}
+
+/** The data of a signal or update. Its run may have another version, and so another schema, than this server. */
+export interface ClientMessage extends ClientValue {
+  /** Set once a rule has read the value. See `Call.checkedHash`. */
+  checkedHash?: string
+}
+
+export function validateClientMessage(...args: Parameters<typeof validateClientValue>): ClientMessage {
+  const { sent, parsed } = validateClientValue(...args)
+  const expectRepeatable = async () => {
+    message.checkedHash = hashOf([parsed.input])
+    await parsed.expectRepeatable?.()
+  }
+  const message: ClientMessage = { sent, parsed: { input: parsed.input, expectRepeatable } }
+  return message
 }
 
 function parse<Sent, T>({ shared }: Access, what: string, sent: Sent, parseCopy: (copy: Sent) => T): ParsedInput<T> {

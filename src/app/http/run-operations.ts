@@ -18,7 +18,7 @@ import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose-options.js'
-import { validateClientValue } from './inputs.js'
+import { type ClientMessage, validateClientMessage, validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -67,10 +67,9 @@ export function prepareStart(
   // it gets none. A chosen id gets one even if that is `never`, because the handle then stays with the run that it has
   // started. A retry that outlives that run thus cannot wait for the result of another caller's run.
   const reuseId = request.id === '' ? undefined : policy
-  const signal = message && { name: message.name, data: prepared?.sent, idempotencyKey: key?.text }
+  const signal = message && { name: message.name, data: prepared?.message.sent, idempotencyKey: key?.text }
   const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, signal }
-  // Only the key tells a retry from a new start once the run has been deleted or replaced.
-  const run = (context.app.getRun(workflow.type, id) as RunHandle).withCallKey(key)
+  const run = context.app.getRun(workflow.type, id) as RunHandle
   access.claimRun(id)
   return {
     id,
@@ -80,7 +79,9 @@ export function prepareStart(
       return access.change(action, async () => {
         if (request.id !== '') await access.authorizeChosenId(action)
         const labels = labelsHook && (await callLabelsHook(access, action, labelsHook))
-        const started = (await run.start(input.sent, { ...options, labels })) as RunHandle
+        // Only the key tells a retry from a new start once the run has been deleted or replaced.
+        const handle = run.forClient({ key, checkedHash: prepared?.message.checkedHash })
+        const started = (await handle.start(input.sent, { ...options, labels })) as RunHandle
         return started.expecting(access.expectedRun)
       })
     },
@@ -93,8 +94,9 @@ export async function sendSignal(
   signal: Change & Signal,
 ): Promise<void> {
   const { id, name, question, key } = signal
-  const { action, sent } = prepareSignal(context.access, exposed.workflow, id, signal)
-  const send = () => handleFor(context, exposed, signal).signal(name, sent, { idempotencyKey: key?.text, question })
+  const { action, message } = prepareSignal(context.access, exposed.workflow, id, signal)
+  const send = () =>
+    handleFor(context, exposed, signal, message).signal(name, message.sent, { idempotencyKey: key?.text, question })
   await context.access.change(action, send)
 }
 
@@ -112,9 +114,9 @@ export async function queueUpdate(
   const { access } = context
   const { id, name, data, key } = update
   const schema = exposed.workflow.runSchemas.updates.get(name)?.input
-  const { sent, parsed } = validateClientValue(access, { what: `the update ${name}`, schema }, data)
-  const queue = () => handleFor(context, exposed, update).queueUpdate(name, sent, key?.text)
-  const answer = await access.change({ operation: 'update', id, name, ...parsed }, queue)
+  const message = validateClientMessage(access, { what: `the update ${name}`, schema }, data)
+  const queue = () => handleFor(context, exposed, update, message).queueUpdate(name, message.sent, key?.text)
+  const answer = await access.change({ operation: 'update', id, name, ...message.parsed }, queue)
   return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
 }
 
@@ -173,11 +175,11 @@ function prepareSignal(
   { runSchemas }: WorkflowDefinition,
   id: string,
   { name, data, question }: Signal,
-): { action: Action; sent: unknown } {
+): { action: Action; message: ClientMessage } {
   if (question !== undefined) expectId('question', question)
   const schema = runSchemas.signals.get(name)
-  const { sent, parsed } = validateClientValue(access, { what: `the signal ${name}`, schema }, data)
-  return { action: { operation: 'signal', id, name, ...parsed, question }, sent }
+  const message = validateClientMessage(access, { what: `the signal ${name}`, schema }, data)
+  return { action: { operation: 'signal', id, name, ...message.parsed, question }, message }
 }
 
 /**
@@ -188,7 +190,8 @@ function handleFor(
   context: OperationContext,
   { workflow, reuseId = 'never' }: ExposedWorkflow,
   { id, key }: Change,
+  message?: ClientMessage,
 ): RunHandle {
   const run = authorizedRun(context, workflow.type, id)
-  return reuseId === 'never' ? run : run.withCallKey(key)
+  return run.forClient({ key: reuseId === 'never' ? undefined : key, checkedHash: message?.checkedHash })
 }

@@ -23,25 +23,49 @@ export function expectReplayable(
 ): string[] {
   if (report === undefined) return []
   const problem = problemOf(report)
+  const isCertain = report.error !== undefined || report.diverged.some(({ isSuspected }) => !isSuspected)
+  const consequence = isCertain ? REPAIR : 'runs that are listed go on as they are, with a warning'
   if (problem !== null && !allowDivergence) {
-    const override = `With --allow-divergence it is deployed anyway, and ${REPAIR}`
+    const override = `With --allow-divergence it is deployed anyway, and ${consequence}`
     const what = `release ${release} of ${app} was not activated`
     throw new HoldfastError('FAILED_PRECONDITION', `${what}: ${problem}\n${PREVENTION}. ${override}`)
   }
-  const broken = report.diverged.filter(({ wasBroken }) => wasBroken)
+  const broken = report.diverged.filter(({ wasBroken, isSuspected }) => wasBroken && !isSuspected)
   const unrepaired = `it cannot replay ${broken.length} of the runs that were already stuck or diverged:${listOf(broken)}`
   const problems = [...(problem === null ? [] : [problem]), ...(broken.length === 0 ? [] : [unrepaired])]
-  return problems.map((each) => `release ${release}: ${each}\nThe ${REPAIR}`)
+  return problems.map((each) => `release ${release}: ${each}\nThe ${consequence}`)
 }
 
 /** Returns a warning if a release that was activated without a replay has open runs to continue. */
 export async function uncheckedRunsWarnings(context: DeployContext, { tasks }: Manifest): Promise<string[]> {
   const required = await readRequiredTasks(context)
-  const names = tasks.flatMap(({ id }) => (required.includes(id) && /^(.+)\(\)@\d+$/.exec(id)?.[1]) || [])
+  const names = functionsIn(tasks.map(({ id }) => id).filter((id) => required.includes(id))).map(({ name }) => name)
   if (names.length === 0) return []
   const check = `the open runs of ${[...new Set(names)].join(', ')} are replayed in the background`
   const outcome = 'which heals those that this release can continue, and marks the others as diverged'
   return [`${check}, ${outcome}; see \`holdfast workflow count --app ${context.app}\``]
+}
+
+/** Returns a warning for each older version of a function whose open runs the release has no migration for. */
+export async function olderVersionWarnings(context: DeployContext, { tasks }: Manifest): Promise<string[]> {
+  const functions = tasks.flatMap(({ id, oldestVersion }) =>
+    functionsIn([id]).map((each) => ({ ...each, oldestVersion })),
+  )
+  if (functions.every(({ version }) => version === 1)) return []
+  return functionsIn(await readRequiredTasks(context)).flatMap(({ name, version }) => {
+    const [newest] = functions.filter((each) => each.name === name).sort((a, b) => b.version - a.version)
+    if (newest?.oldestVersion === undefined || version >= newest.oldestVersion) return []
+    const advice = `to move them when they continue as new, give version ${newest.version} migrations[${newest.oldestVersion - 1}]`
+    return [`the open runs of version ${version} of ${name} stay on that version; ${advice}`]
+  })
+}
+
+/** Returns the workflow functions among these tasks. */
+function functionsIn(taskIds: readonly string[]): { name: string; version: number }[] {
+  return taskIds.flatMap((id) => {
+    const [, name, version] = /^(.+)\(\)@(\d+)$/.exec(id) ?? []
+    return name === undefined ? [] : [{ name, version: Number(version) }]
+  })
 }
 
 function problemOf({ open, checked, diverged, unlisted = 0, error }: ReplayReport): string | null {
@@ -49,7 +73,8 @@ function problemOf({ open, checked, diverged, unlisted = 0, error }: ReplayRepor
   const newlyBroken = diverged.filter(({ wasBroken }) => !wasBroken)
   const count = newlyBroken.length + unlisted
   if (count === 0) return null
-  return `it breaks ${count} of the ${checked} runs that were replayed (${open} open):${listOf(newlyBroken, count)}`
+  const verb = newlyBroken.every(({ isSuspected }) => isSuspected) ? 'may break' : 'breaks'
+  return `it ${verb} ${count} of the ${checked} runs that were replayed (${open} open):${listOf(newlyBroken, count)}`
 }
 
 function listOf(runs: readonly DivergedRun[], count = runs.length): string {

@@ -26,7 +26,13 @@ export interface Manifest {
   /** The major and minor version of Holdfast that has loaded the release. See `outdatedReleaseProblem`. */
   readonly libraryVersion?: string
   readonly types: readonly ManifestType[]
-  readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]
+  readonly tasks: readonly {
+    readonly id: string
+    readonly concurrency: number
+    readonly timeoutMs: number
+    /** For a workflow function, the lowest version whose runs it can take over. */
+    readonly oldestVersion?: number
+  }[]
   /** Each version of each workflow, as `name@version`. */
   readonly workflows: readonly string[]
   readonly settings: ScalingSettings
@@ -53,6 +59,7 @@ export function manifestOf(
       id: task.id,
       concurrency: concurrencyOf(task, cores),
       timeoutMs: task.timeoutMs,
+      ...(task.inputMigrations && { oldestVersion: task.inputMigrations.oldestVersion }),
     })),
     workflows: workflowsIn(modules)
       .map(workflowOf)

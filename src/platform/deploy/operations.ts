@@ -14,7 +14,7 @@ import { deployKeys } from '../../common/base/app-keys.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
-import { expectReplayable, uncheckedRunsWarnings } from './divergence.js'
+import { expectReplayable, olderVersionWarnings, uncheckedRunsWarnings } from './divergence.js'
 import type { Manifest } from './manifest.js'
 import { strandedRunsProblem } from './pinned-versions.js'
 import { expectPlatform } from './platform.js'
@@ -193,6 +193,7 @@ async function prepare(context: DeployContext, release: number, options: DeployO
   await updateSpec(context, (spec) => ({ ...reserved(spec), candidate: release, unchecked: release }))
   const { manifest, needsMigration, replay } = await waitForManifest(context, release, () => true)
   const warnings = [...manifest.warnings, ...expectReplayable({ app: context.app, release }, replay, options)]
+  warnings.push(...(await olderVersionWarnings(context, manifest)))
   const prepared = {
     manifest,
     warnings,

@@ -45,6 +45,9 @@ export async function strandedRunsProblem(
     const states = await Promise.all(batch.map((run) => readIfPresent(store, run)))
     for (const [at, { workflow, id }] of batch.entries()) {
       const state = states[at]
+      const own = `${workflow.type}@${state?.version}`
+      if (state && gone.includes(own) && awaitsParsedSignal(state))
+        return `it does not export ${own}, whose schemas the signals of the open run ${workflow.type}/${id} need; export both versions, or pass --drop ${own} and cancel such runs`
       const needed = gone.filter((each) => state && mayStart(state, each, { workflow: workflow.type, next }))
       if (needed.length > 0) return describe(needed, `the open run ${workflow.type}/${id}`)
     }
@@ -65,6 +68,12 @@ function mayStart(run: RunState, childId: string, { workflow, next }: { workflow
   const isPinned = name !== workflow && `${name}@${run.versions?.[workflowKey(name)]}` === childId
   const isFunction = ({ target, version }: NodeSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
   return isPinned && !future.every(isFunction)
+}
+
+/** A function's signals can be parsed by its earlier release, but those of a graph cannot. */
+function awaitsParsedSignal(run: RunState): boolean {
+  if (run.function !== undefined) return false
+  return nodesOf(run).some((node) => node.spec.type === 'signal' && !node.spec.hasNoSchema && !isSettled(node))
 }
 
 function mayStartChildren(node: NodeState): boolean {

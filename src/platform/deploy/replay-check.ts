@@ -8,7 +8,8 @@ import { RejectedError } from '../../app/model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../app/model/entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/api/types.js'
-import { acknowledgedSignalsOf, queuedAddressesOf } from '../../app/model/workflow/reducers/inbox.js'
+import { storedValuesOf } from '../../app/model/workflow/jobs/function-work.js'
+import { queuedAddressesOf } from '../../app/model/workflow/reducers/inbox.js'
 import { skipOtherFormat } from '../../app/model/workflow/rows/run-format.js'
 import {
   type FunctionRun,
@@ -22,9 +23,10 @@ import { openJournal } from '../../app/runtime/storage/inspect/functions.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns, readRun } from '../../app/runtime/storage/inspect/runs.js'
 import { differenceIn } from '../../app/runtime/worker/functions/divergence.js'
-import { replayJournal } from '../../app/runtime/worker/functions/replay.js'
+import { findMissingKey } from '../../app/runtime/worker/functions/missing-keys.js'
+import { callFor, replay } from '../../app/runtime/worker/functions/replay.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { type Clock, silentLogger } from '../../common/base/ports.js'
+import type { Clock } from '../../common/base/ports.js'
 import type { DivergedRun, ReplayReport, ReplayRequest } from './rows.js'
 import type { DeployContext } from './types.js'
 
@@ -151,16 +153,20 @@ class ReplayCheck {
       await this.#pause()
       return { ...outcome, value: await load(outcome.value) }
     }
-    const fault = await replayJournal(
-      { handler: task.handler, schemas: task.runSchemas, logger: silentLogger, loadOutcome },
-      journal,
-      this.#pause,
-      acknowledgedSignalsOf(run),
-    )
-    if (fault === null) return
-    const difference = maskSecrets(differenceIn(fault)).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
+    const { turns } = journal
+    const call = { ...callFor(task, journal), loadOutcome }
+    const { fault } = await replay(call, turns, this.#pause)
+    const problem = fault === null ? findMissingKey(call, turns, storedValuesOf(run)) : differenceIn(fault)
+    if (problem === undefined) return
+    const difference = maskSecrets(problem).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
     const wasBroken = run.status === 'stuck' || functionNodeOf(run).error !== null
-    this.#report({ workflow: key.shard.type, id: key.id, difference, wasBroken })
+    this.#report({
+      workflow: key.shard.type,
+      id: key.id,
+      difference,
+      wasBroken,
+      ...(fault === null && { isSuspected: true }),
+    })
   }
 
   /** Runs that were broken already must not crowd out those that keep the release from being activated. */

@@ -86,6 +86,8 @@ export interface DivergedRun extends RunName {
   readonly difference: string
   /** The run is stuck or diverges under the active release too, and so is no reason to keep that release. */
   readonly wasBroken: boolean
+  /** The run replays, and would go on. `difference` says what may be wrong all the same. */
+  readonly isSuspected?: true
 }
 
 /** The result of replaying open runs with a release. */

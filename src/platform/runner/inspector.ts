@@ -104,8 +104,13 @@ export class Inspector {
     const active = await this.#services.ports.processes.inspect(source, isWanted, { mayMigrate: false, replays })
     if ('error' in active) return row
     const nameOf = ({ workflow, id }: RunName) => `${workflow}/${id}`
-    const broken = new Set(active.replay?.diverged.map(nameOf))
-    const diverged = row.replay.diverged.map((run) => (broken.has(nameOf(run)) ? { ...run, wasBroken: true } : run))
+    const before = new Map(active.replay?.diverged.map((run) => [nameOf(run), run]))
+    const diverged = row.replay.diverged.map((run) => {
+      const earlier = before.get(nameOf(run))
+      // A suspicion that an earlier deploy has overridden excuses only itself.
+      const isKnown = earlier !== undefined && (!earlier.isSuspected || earlier.difference === run.difference)
+      return isKnown ? { ...run, wasBroken: true } : run
+    })
     return { ...row, replay: { ...row.replay, diverged } }
   }
 

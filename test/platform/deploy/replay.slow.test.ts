@@ -1,5 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { type App, NonRetryableError, type RunCounts, type WorkflowContext, workflow } from '../../../src/app/index.js'
+import { z } from 'zod'
+import {
+  type App,
+  graph,
+  NonRetryableError,
+  type Run,
+  type RunCounts,
+  type WorkflowContext,
+  type WorkflowOptions,
+  workflow,
+} from '../../../src/app/index.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
 import { REPLAY_TIME_MS_MAX, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
 import { errorOf } from '../../app/runtime/entities/fixtures.js'
@@ -116,14 +126,16 @@ describe('a release that would break an open run', () => {
 describe('a release is activated', () => {
   it('if it guards its change with patched', () =>
     withShop(charge, async ({ platform, finish }) => {
-      const guarded: Part = (ctx, id) => (ctx.patched('pay') ? pay : charge)(ctx, id)
+      const guarded: Part = (ctx, id) => (ctx.patched('pay', ctx.runId) ? pay : charge)(ctx, id)
       expect(await platform.deploy(release(guarded))).toMatchObject({ warnings: [], replayed: { checked: 1, open: 1 } })
       expect(await finish('a')).toBe('charged')
     }))
 
   it('if it raises the version, and the open run continues on its own release', () =>
     withShop(charge, async ({ platform, start, finish }) => {
-      expect((await platform.deploy(release(pay, 2))).warnings).toEqual([])
+      expect((await platform.deploy(release(pay, 2))).warnings).toEqual([
+        expect.stringMatching(/version 1 of order stay on that version.*migrations\[1\]/),
+      ])
       await start('b')
       expect((await platform.deploy(release(pay, 2))).replayed).toEqual({ checked: 1, open: 1 })
       expect([await finish('a'), await finish('b')]).toEqual(['charged', 'paid'])
@@ -199,4 +211,45 @@ describe('of many open runs', () => {
       expect(await onceAsleep()).toMatchObject({ diverged: 120, unchecked: 0 })
       expect([platform.counts.hosts, (await platform.status()).release]).toEqual([expect.toSatisfy((n) => n >= 3), 2])
     }))
+})
+
+describe('a release with other schemas', () => {
+  const releaseOf = (definition: object) => ({ settings: SETTINGS, load: () => [definition] })
+  const planOf = (options: WorkflowOptions, wait = 'tip') =>
+    releaseOf(workflow('plan', { shards: 1, ...options }, (ctx) => ctx.waitForSignal(wait)))
+  const signals = { tip: z.number().transform((dollars) => 100 * dollars) }
+
+  function withPlan(first: ReturnType<typeof releaseOf>, body: (platform: Platform, run: Run) => Promise<void>) {
+    return withRunner(async (platform) => {
+      await platform.deploy(first)
+      const run = await (await platform.addCaller()).start('plan', {})
+      await platform.sleep(3_000)
+      await body(platform, run)
+    })
+  }
+
+  it('needs one override if an open run lacks a new default, which excuses nothing else', () =>
+    withPlan(planOf({ input: z.object({}) }), async (platform) => {
+      const options = { input: z.object({ seats: z.number().default(1) }) }
+      expect(await errorOf(platform.deploy(planOf(options)))).toMatch(/may break 1.*without seats.*--allow-divergence/s)
+      await platform.deploy(planOf(options), { allowDivergence: true })
+      expect((await platform.deploy(planOf(options))).warnings).toEqual([])
+      expect(await errorOf(platform.deploy(planOf(options, 'renamed')))).toMatch(/breaks 1/)
+    }))
+
+  it('leaves the signal of a sleeping run to the release with its version', () =>
+    withPlan(planOf({ signals }), async (platform, run) => {
+      await platform.deploy(planOf({ version: 2, signals: { tip: z.object({ amount: z.number() }) } }))
+      await platform.untilAsleep(120_000)
+      await run.signal('tip', 3)
+      expect(await run.result()).toBe(300)
+    }))
+
+  it('is refused if it drops the version that the signal of an open graph needs', () => {
+    const graphOf = (version: number) =>
+      releaseOf(graph('plan', { shards: 1, version, signals }, (w) => w.waitForSignal('tip')))
+    return withPlan(graphOf(1), async (platform) => {
+      expect(await errorOf(platform.deploy(graphOf(2)))).toMatch(/plan@1, whose schemas.*export both versions/)
+    })
+  })
 })

@@ -103,7 +103,7 @@ export class Code {
       allHandlersFinished: () => ctx.allHandlersFinished,
       race: ([first, ...others]) => ctx.race(() => first!(steps), ...others.map((branch) => () => branch(steps))),
       nonCancellable: (block) => ctx.nonCancellable(() => block(steps)),
-      patched: (name) => ctx.patched(name),
+      patched: (name, subject) => ctx.patched(name, subject),
       continueAsNew: (input) => ctx.continueAsNew(input),
       // A replay that is about to diverge may get the result of another step, but a live turn may not.
       report: (problem) => ctx.log.error(problem),

@@ -80,7 +80,9 @@ function* arrivalProblems(arrivals: readonly Arrival[], sent: readonly Message[]
 /** Each message must have been received once and in order, or else be listed as unread. */
 function* deliveryProblems(arrivals: readonly Arrival[], { graph, history, calls }: Evidence): Generator<string> {
   // The calls before and after a restart share the turns that it has kept.
-  const wakeups = new Map(calls.flatMap((call) => call.wakeups).map((wakeup) => [wakeup.ordinal, wakeup]))
+  const wakeups = new Map(
+    calls.flatMap((call) => call.wakeups).map((wakeup) => [`${wakeup.ordinal} ${wakeup.message}`, wakeup]),
+  )
   let inbox = arrivals
   for (const wakeup of wakeups.values()) {
     const { ordinal, target, message } = wakeup

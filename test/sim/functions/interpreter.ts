@@ -59,7 +59,7 @@ export interface Steps {
   allHandlersFinished(): boolean
   race(branches: readonly Block[]): Promise<number>
   nonCancellable(block: Block): Promise<number>
-  patched(name: string): boolean
+  patched(name: string, subject: string): boolean
   continueAsNew(input: Input): Receipt
   report(problem: string): void
 }
@@ -189,7 +189,7 @@ export class Interpreter {
   }
 
   async #work({ id, hops, patch, suffix = '', ...work }: Work, place: Place): Promise<number> {
-    if (patch !== undefined && this.#steps.patched(`patch ${id}`)) await this.#work(patch, place)
+    if (patch !== undefined && this.#steps.patched(`patch ${id}`, place.path)) await this.#work(patch, place)
     const request = this.#requestOf(work, `${id}${place.path}`)
     const name = this.#nameOf(work.type, id, place.path) + suffix
     const receipt = await this.#watched(place.steps.work(name, request))

@@ -1,12 +1,14 @@
 /** The state of one call of the oracle: its open steps, and what it expects of the run. */
 import { isDeepStrictEqual } from 'node:util'
 import { CancelledError } from '../../../src/app/index.js'
+import type { JournalOutcome } from '../../../src/app/model/workflow/api/types.js'
 import { rejectionOf } from '../../../src/app/model/workflow/errors/step-failed-error.js'
 import type { StoredOutcome } from '../../../src/app/model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../src/app/model/workflow/rows/large-values.js'
-import { hashOf } from '../../../src/app/runtime/worker/functions/value-hash.js'
+import { hashOf } from '../../../src/app/model/workflow/state/value-hash.js'
 import { type Input, paddedReceiptOf, type Receipt, type Request } from './interpreter.js'
 import type { IndexedTurn } from './journals.js'
+import { UPDATE } from './programs.js'
 
 export interface RunFacts {
   readonly runId: string
@@ -87,8 +89,11 @@ interface Condition {
 export class PlainCall {
   readonly runId: string
   readonly expected: Expected = { work: [], wakeups: [], answers: new Map(), problems: [], unfinished: [], events: [] }
-  readonly #patches = new Set<string>()
-  #patchCalls: string[] = []
+  readonly #patches = new Map<string, boolean>()
+  readonly #handlers = new Map<string, (value: number) => void>()
+  /** The signals that the current turn has recorded for its new handlers, and that are not delivered yet. */
+  #queued: JournalOutcome[] = []
+  #isDelivering = false
   readonly conditions = new Set<Condition>()
   runningHandlers = 0
   runningCleanups = 0
@@ -116,7 +121,8 @@ export class PlainCall {
     if (turn.outcome === undefined && this.#hasStarted) return
     this.#hasStarted = true
     this.turn = turn
-    this.#patchCalls = []
+    this.#queued = [...(turn.signals ?? [])]
+    for (const { step } of this.#queued) this.#listeners.add(step)
     this.#asked = []
     this.#ended = []
     if (this.#stop !== undefined && turn.ordinal >= this.#stop.turns) this.#stopReason ??= this.#stop.reason
@@ -130,6 +136,7 @@ export class PlainCall {
     do await microtasksDrained()
     while (this.#goesOn() && this.#maybeWakeCondition())
     if (this.#goesOn()) this.#startConditionTimers()
+    for (const { step } of this.#queued) this.report(`${step} was taken from the inbox, but has no handler`)
     this.#compare(turn, hadEnded ? undefined : this.expected.ending)
   }
 
@@ -142,12 +149,26 @@ export class PlainCall {
     return { name, promise }
   }
 
-  /** The journal says from which call on a patch is true. */
-  patched(name: string): boolean {
-    this.#patchCalls.push(name)
-    const call = this.#patchCalls.filter((each) => each === name).length
-    if (this.turn.patches?.includes(call === 1 ? name : `${name}#${call}`)) this.#patches.add(name)
-    return this.#patches.has(name)
+  /** The journal says whether the code of a turn had a patch. */
+  patched(name: string, subject: string): boolean {
+    const key = `${name} for ${subject}`
+    if (!this.#patches.has(key)) this.#patches.set(key, this.turn.patches?.includes(`#patch:${name}`) === true)
+    return this.#patches.get(key)!
+  }
+
+  onHandlerSet(name: string, handler: (value: number) => void): void {
+    this.#handlers.set(name, handler)
+    if (this.#isDelivering) return
+    this.#isDelivering = true
+    for (const { step, value } of [...this.#queued]) {
+      const listener = this.#open.get(handlerNameOf(step.split('#')[0]!))
+      if (listener === undefined || listener.hasLost) break
+      this.#queued.shift()
+      this.#noteWakeup(listener, value as number, { overtakesUpdates: true })
+      this.expected.events.push('signals queued for a new handler')
+      this.#handlers.get(listener.target)!(value as number)
+    }
+    this.#isDelivering = false
   }
 
   askForWork(scope: Scope, target: string, request: Request): Promise<Receipt> {
@@ -285,10 +306,11 @@ export class PlainCall {
     else step.reject(rejectionOf(error))
   }
 
-  #noteWakeup({ target, since }: OpenStep, message: number | undefined): void {
+  #noteWakeup({ target, since }: OpenStep, message: number | undefined, { overtakesUpdates = false } = {}): void {
     const kinds = this.expected.ending === undefined ? ['signal', 'handler'] : ['signal']
     const listeners = [...this.#open.values()].filter(
-      ({ kind, scope }) => kinds.includes(kind) && !this.#isCancelled(scope),
+      ({ kind, scope, target }) =>
+        kinds.includes(kind) && !this.#isCancelled(scope) && !(overtakesUpdates && target === UPDATE),
     )
     this.expected.wakeups.push({ ordinal: this.turn.ordinal, target, since, message, listeners })
   }

@@ -73,6 +73,7 @@ export class PlainSteps implements Steps, Scope {
       return this.#handle(name, handler, value)
     }
     listen()
+    this.#call.onHandlerSet(name, (value) => void this.#handle(name, handler, value))
     return () => this.#call.close(step)
   }
 
@@ -101,8 +102,8 @@ export class PlainSteps implements Steps, Scope {
     return run().finally(() => this.#call.runningCleanups--)
   }
 
-  patched(name: string): boolean {
-    return this.#call.patched(name)
+  patched(name: string, subject: string): boolean {
+    return this.#call.patched(name, subject)
   }
 
   continueAsNew(next: Input): Receipt {

@@ -15,7 +15,7 @@ await runSuite({
     ...['main completed', 'main failed', 'main cancelled', 'child completed', 'child failed', 'child cancelled'],
     ...['compensated: completed', 'compensated: unknown', 'failures beyond repair', 'withdrawals'],
     ...['signals awaited', 'messages handled', 'updates answered', 'conditions woken'],
-    ...['steps refused', 'losers that succeeded'],
+    ...['steps refused', 'losers that succeeded', 'signals queued for a new handler'],
     ...['work', 'timer', 'signal', 'handler'].map((kind) => `lost a race: ${kind}`),
     ...['race', 'cancel', 'timeout', 'failure'].map((cause) => `cancelled by a ${cause}`),
     ...['return', 'cancel', 'timeout', 'failure'].map((cause) => `cleanup after a ${cause}`),

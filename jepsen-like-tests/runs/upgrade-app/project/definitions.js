@@ -186,11 +186,11 @@ export const seating = workflow('seating', { ...FEW_SHARDS, updates: { book: { i
 /** Both releases have the patch `tax`. The next one adds a patch that open runs have passed, and one that they have not. */
 export const invoicing = workflow('invoicing', FEW_SHARDS, async (ctx, id) => {
   const lines = []
-  if (ctx.patched('tax')) lines.push(await ctx.step('tax', () => 'tax'))
-  if (release.isNext && ctx.patched('fee')) lines.push(await ctx.step('fee', () => 'fee'))
+  if (ctx.patched('tax', ctx.runId)) lines.push(await ctx.step('tax', () => 'tax'))
+  if (release.isNext && ctx.patched('fee', ctx.runId)) lines.push(await ctx.step('fee', () => 'fee'))
   await ctx.call(Account, id).deposit(1)
   await ctx.waitForSignal('send')
-  if (release.isNext && ctx.patched('stamp')) lines.push(await ctx.step('stamp', () => 'stamp'))
+  if (release.isNext && ctx.patched('stamp', ctx.runId)) lines.push(await ctx.step('stamp', () => 'stamp'))
   return lines
 })
 

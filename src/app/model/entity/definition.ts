@@ -220,9 +220,6 @@ export function entity<
   if (reserved !== undefined) {
     throw invalidArgument(`a command of ${type}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
   }
-  const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
-  if (badMigration !== undefined)
-    throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
   const badTimer = Object.keys(behavior.timers ?? {}).find((name) => !isTimerHandlerName(name))
   if (badTimer !== undefined)
     throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
@@ -242,7 +239,7 @@ export function entity<
         ? Number.POSITIVE_INFINITY
         : durationMs('expireAfter', model.expireAfter, { minMs: 1_000 }),
     initialState: model.initialState as Handler,
-    migrations: handlerMap('migrations', migrations),
+    migrations: migrationMap(migrations, schemaVersion),
     indexes,
     events: handlerMap('events', model.events),
     commands: handlerMap('commands', commands),
@@ -477,6 +474,13 @@ function handlerMap(section: string, functions: object = {}): ReadonlyMap<string
   const entries = Object.entries(functions)
   for (const [name, handler] of entries) expectArgument(`${section}.${name}`, handler, 'a function')
   return new Map(entries.map(([name, handler]) => [name, (handler as Handler).bind(functions)]))
+}
+
+/** Validates the option `migrations` of the given version. */
+export function migrationMap(migrations: object, version: number): ReadonlyMap<string, Handler> {
+  const badKey = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= version)
+  if (badKey !== undefined) throw invalidArgument('a key of migrations', badKey, `a version below ${version}`)
+  return handlerMap('migrations', migrations)
 }
 
 /** Validates the retention option `name` and returns it in milliseconds. `'forever'` becomes Infinity. */

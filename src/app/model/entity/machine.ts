@@ -90,6 +90,8 @@ export interface Call {
   readonly visitor?: Visitor
   /** Set if the call was authorized for one particular workflow run, and must not reach another with the same id. */
   readonly expectedRun?: ExpectedRun
+  /** For a signal or an update, the hash of the value that an access rule has seen. The run must get the same. */
+  readonly checkedHash?: string
 }
 
 /** One state transition of an entity: its commit, and all the rows that must be written atomically to record it. */

@@ -103,8 +103,7 @@ async function run({ task, args, fields, keys, traceparent }: RunRequest): Promi
   const { progress, write, close } = noticeSender()
   controller = new AbortController()
   const context: TaskContext = { ...fields, db, app, log, progress, write, signal: controller.signal }
-  const { handler } = tasks.get(task)!
-  const call = () => callTask(handler, context, args)
+  const call = () => callTask(tasks.get(task)!, context, args)
   return (traceparent === undefined ? call() : runInTrace(traceparent, call)).finally(close)
 }
 

@@ -23,7 +23,7 @@ import type { Position } from '../../model/workflow/rows/output-rows.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 /** In every version, `hello`, pings, request ids and failure replies keep their form, so that a refusal is understood. */
-export const HOST_PROTOCOL_VERSION = 6
+export const HOST_PROTOCOL_VERSION = 7
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
@@ -315,6 +315,8 @@ export type WorkerRequest =
   | { readonly op: 'run'; readonly job: Job }
   /** Replays the function of a job without running the job. The reply is an encoded `ReplayResult`. */
   | { readonly op: 'replay'; readonly job: Job }
+  /** Parses a list of `SentMessage`s with the schemas of a function. The reply has a `ParseOutcome` for each. */
+  | { readonly op: 'parse'; readonly type: string; readonly task: string; readonly messages: Uint8Array }
   /**
    * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
    * After `abort` the worker forgets the job. After `cancel` it reports when the handler has ended. `wake` tells the

@@ -32,6 +32,14 @@ export interface AppContext extends HandleContext {
   readonly ownedWorkflows: OwnedWorkflows | undefined
 }
 
+/** What the HTTP server adds to a call that it makes for a client. */
+export interface ClientCall {
+  /** With this key, a retry is recognized even if the id has a new run. */
+  readonly key?: IdempotencyKey | undefined
+  /** See `Call.checkedHash`. */
+  readonly checkedHash?: string | undefined
+}
+
 /** Returns the type name of a workflow or consumer, given its definition or its name. */
 export function builtInTypeName(category: EntityCategory, definition: unknown): string {
   if ((definition as EntityDefinition | null)?.category === category) return (definition as EntityDefinition).type
@@ -67,15 +75,11 @@ export async function requireEntityType(
  */
 export async function callBuiltIn<Reply>(
   context: AppContext,
-  target: RunAddress & {
-    readonly category: EntityCategory
-    readonly createsEntity?: boolean
-    readonly key?: IdempotencyKey | undefined
-  },
+  target: RunAddress & ClientCall & { readonly category: EntityCategory; readonly createsEntity?: boolean },
   { name, args: values }: CommandCall<Reply>,
   what = 'the data',
 ): Promise<Reply> {
-  const { category, type, createsEntity, key, expectedRun } = target
+  const { category, type, createsEntity, key, expectedRun, checkedHash } = target
   const args = encodeChecked(what, values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
@@ -87,6 +91,7 @@ export async function callBuiltIn<Reply>(
     caller: INTERNAL_CALLER,
     args,
     ...(expectedRun && { expectedRun }),
+    ...(checkedHash && { checkedHash }),
   }
   return context.requests.call(
     target,

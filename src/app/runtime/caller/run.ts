@@ -39,8 +39,7 @@ import type { RunAddress } from '../base/messages.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'
-import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
-import type { IdempotencyKey } from './handle.js'
+import { type AppContext, builtInTypeName, type ClientCall, callBuiltIn, requireEntityType } from './built-in.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 import { deleteRun } from './run-deletion.js'
@@ -59,7 +58,7 @@ export async function startRun(
   workflow: unknown,
   input: unknown,
   options: StartOptions = {},
-  key?: IdempotencyKey,
+  clientCall?: ClientCall,
 ): Promise<Run> {
   expectOptions(options, { id: 'a string or undefined', ...RUN_OPTION_TYPES })
   const { id = context.newCallId(), ...runOptions } = options
@@ -80,7 +79,7 @@ export async function startRun(
     : runOptions
   const startedAt = await callBuiltIn(
     context,
-    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id, key },
+    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id, ...clientCall },
     runCommands.start({ input: sentInput, options: sentOptions, graph }),
     'the graph and input',
   )
@@ -122,7 +121,7 @@ export class RunHandle implements Run {
   /** Set if the id is being reused, so that `result` cannot return the result of a later run with the same id. */
   #startedAt: number | undefined
   #address: RunAddress
-  #callKey: IdempotencyKey | undefined
+  #clientCall: ClientCall | undefined
 
   constructor(context: AppContext, workflow: unknown, id: string, startedAt?: number) {
     this.#startedAt = startedAt
@@ -166,12 +165,10 @@ export class RunHandle implements Run {
     return (waitMs: number | null) => awaitAnswer(this.#context, { ...this.#address, update }, waitMs)
   }
 
-  /**
-   * Returns a handle whose calls have this idempotency key. A retry is then recognized even if the id has a new run.
-   */
-  withCallKey(key: IdempotencyKey | undefined): RunHandle {
+  /** Returns a handle whose calls are made for a client. */
+  forClient(call: ClientCall): RunHandle {
     const handle = this.#copy()
-    handle.#callKey = key
+    handle.#clientCall = call
     return handle
   }
 
@@ -183,7 +180,7 @@ export class RunHandle implements Run {
   }
 
   start(input: unknown, options: RunOptions): Promise<Run> {
-    return startRun(this.#context, this.workflow, input, { ...options, id: this.id }, this.#callKey)
+    return startRun(this.#context, this.workflow, input, { ...options, id: this.id }, this.#clientCall)
   }
 
   /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
@@ -358,12 +355,12 @@ export class RunHandle implements Run {
   #copy(): RunHandle {
     const handle = new RunHandle(this.#context, this.workflow, this.id, this.#startedAt)
     handle.#address = this.#address
-    handle.#callKey = this.#callKey
+    handle.#clientCall = this.#clientCall
     return handle
   }
 
   #call<Reply>(command: CommandCall<Reply>): Promise<Reply> {
-    return callBuiltIn(this.#context, { category: 'workflow', ...this.#address, key: this.#callKey }, command)
+    return callBuiltIn(this.#context, { category: 'workflow', ...this.#address, ...this.#clientCall }, command)
   }
 
   async #key(): Promise<EntityKey> {

@@ -50,7 +50,7 @@ export interface ShardDriver<Entity> {
   /** Returns the outcome of a call that must neither run nor appear in the entity's log. */
   refusalOf?(machine: EntityMachine, call: Call): Outcome | null
   /** Returns what the command of the next call gets as `Sender.driverData`. */
-  dataForCall?(entity: Entity): unknown
+  dataForCall?(entity: Entity, call: Call): unknown
   /** Returns the arguments that a retry with the same idempotency key must repeat. By default it is all. */
   essentialArguments?(call: Call, values: readonly unknown[]): readonly unknown[]
 

@@ -80,6 +80,7 @@ const isCall = objectOf({
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   visitor: isOptionalVisitor,
   expectedRun: isExpectedRun,
+  checkedHash: anyOf(exactly(undefined), isText),
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
@@ -187,6 +188,7 @@ const isWorkerRequest = byOp({
   slots: { task: isText, count: isCount },
   run: { job: isJob },
   replay: { job: isJob },
+  parse: { type: isText, task: isText, messages: isBytes },
   follow: { name: isText },
   cancel: { name: isText },
   abort: { name: isText },

@@ -1,8 +1,8 @@
-/** Calls the handler of a task, and checks that its result does not share a changed object with other runs. */
-import type { Handler } from '../../model/entity/definition.js'
 import { hasChangedSharedObject } from '../../model/entity/isolation/shared-objects.js'
 import { messageOf } from '../../model/entity/outcome.js'
+import { validate } from '../../model/entity/schema.js'
 import { decodeArguments } from '../../model/entity/values.js'
+import type { TaskDefinition } from '../../model/workflow/api/task.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import { UnstorableResultError } from '../base/isolation.js'
 
@@ -10,17 +10,21 @@ import { UnstorableResultError } from '../base/isolation.js'
 const reportedResults = new WeakSet<object>()
 
 /**
- * Calls a task's handler, in a host or in a subprocess, and returns its result.
+ * Calls a task's handler, in a host or in a subprocess, and returns its result as any `output` schema has parsed it.
  *
  * @throws Whatever the handler throws, or `checkForSharing` does.
  */
-export async function callTask(handler: Handler, context: TaskContext, args: Uint8Array): Promise<unknown> {
+export async function callTask(
+  { handler, runSchemas }: TaskDefinition,
+  context: TaskContext,
+  args: Uint8Array,
+): Promise<unknown> {
   const returned = handler(context, ...decodeArguments(args))
   // Check a synchronous result at once. During the `await`, the next task may start and change a shared object.
   if (typeof (returned as PromiseLike<unknown> | null)?.then !== 'function') checkForSharing(context, returned)
   const result = await returned
   checkForSharing(context, result)
-  return result
+  return validate('the result', runSchemas?.output, result)
 }
 
 /**

@@ -281,9 +281,8 @@ export class JobExecution implements WorkerJob {
   }
 
   #callHandler(context: TaskContext, args: Uint8Array, isolation: TaskIsolation | undefined): unknown {
-    const { handler } = this.#task
     if (isolation === undefined) {
-      const result = callTask(handler, context, args)
+      const result = callTask(this.#task, context, args)
       return this.#task.isolation === null ? result : Promise.race([result, this.#simulatedKill()])
     }
     const onStart = (kill: () => void) => {

@@ -12,9 +12,11 @@ import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'
 import type { HeartbeatRow } from '../../model/entity/rows.js'
-import { encode } from '../../model/entity/values.js'
+import { decode, encode } from '../../model/entity/values.js'
 import { concurrencyOf, type TaskDefinition } from '../../model/workflow/api/task.js'
 import type { JobOutcome } from '../../model/workflow/jobs/jobs.js'
+import { parseMessage, parseOutcomeOf, type SentMessage } from '../../model/workflow/state/parsing.js'
+import { callHandler, logUnhandledRejection } from '../base/call-handler.js'
 import {
   DONE,
   failureOf,
@@ -152,6 +154,8 @@ export class Worker implements FunctionHost {
         return respond(DONE)
       case 'replay':
         return void this.#replay(request.job).then(respond, (error) => respond(failureOf(error)))
+      case 'parse':
+        return void this.#parse(request).then(respond, (error) => respond(failureOf(error)))
       case 'list':
         return respond({ type: 'jobs', jobs: this.#list(request) })
       default:
@@ -263,6 +267,19 @@ export class Worker implements FunctionHost {
     const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, job) : null
     if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${job.task} now`)
     return { type: 'outcomes', outcomes: [encode(result)] }
+  }
+
+  async #parse({ type, task, messages }: Extract<WorkerRequest, { op: 'parse' }>): Promise<HostReply> {
+    const schemas = this.#tasks.get(task)?.runSchemas
+    if (schemas === undefined) return unavailable(`the host has no function ${task}`)
+    const description = `a schema of ${task}`
+    const onUnhandledRejection = (error: unknown) => logUnhandledRejection(this.ports.logger, description, error)
+    const scope = { description, timeoutMs: 0, onUnhandledRejection }
+    const outcomes = decode<SentMessage[]>(messages).map((message) => {
+      const parse = () => encode({ reply: parseMessage(type, schemas, message) })
+      return callHandler(this.ports, scope, parse).catch((error) => encode(parseOutcomeOf(error)))
+    })
+    return { type: 'outcomes', outcomes: await Promise.all(outcomes) }
   }
 
   #maybeAccept(owner: object, job: Job): boolean {

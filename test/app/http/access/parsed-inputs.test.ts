@@ -1,6 +1,6 @@
 // The gateway parses a client's value for the rules, and the host parses it again for the handler.
 import { randomUUID } from 'node:crypto'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { type AccessRule, entity, expose, type RunningApp, workflow } from '../../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
@@ -116,5 +116,30 @@ describe('null, which JSON clients send for nothing,', () => {
 
   it('is refused by a schema that needs a value', async () => {
     expect((await serve('everybody')(`${RUN}/signals/tell`, post(null))).status).toBe(400)
+  })
+})
+
+describe.each([
+  ['a signal', '/-/runs/payout/a/signals/pay'],
+  ['an update', '/-/runs/payout/a/updates/pay'],
+])('%s for a run of an older version', (_, path) => {
+  const payoutOf = (version: number, pay: z.ZodType) =>
+    workflow('payout', { shards: 1, version, signals: { pay }, updates: { pay: { input: pay } } }, async (ctx) => {
+      ctx.onUpdate('pay', () => {})
+      await ctx.sleep('open', '1d')
+    })
+  const Payment = z.object({ cents: z.number() })
+
+  it('is refused only if that version would get another value than the rule has seen', async () => {
+    const first = payoutOf(1, Payment.extend({ bonus: z.number().optional() }))
+    const host = await openApp(cluster, { name: 'payouts', modules: [first] })
+    onTestFinished(() => host.close())
+    await host.start(first, undefined, { id: 'a', owner: 'ann' })
+    const authorize: AccessRule = ({ input }) => Object(input).bonus === undefined
+    const exposed = expose(payoutOf(2, Payment), { signals: ['pay'], updates: ['pay'], authorize })
+    const api = host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
+    const send = (data: object) => api.fetch(new Request(`http://localhost${path}`, post(data)))
+    expect((await send({ cents: 1 })).ok).toBe(true)
+    expect(await (await send({ cents: 1, bonus: 1_000 })).text()).toContain('VERSION_CHANGED')
   })
 })

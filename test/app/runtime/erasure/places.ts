@@ -340,7 +340,7 @@ export const PLACES: Record<string, Place> = {
     modules: [leaf],
     row: /idempotency/,
     async store({ app, cluster }) {
-      await (app.getRun('leaf', MARKER) as RunHandle).withCallKey({ text: 'k' }).start('x', {})
+      await (app.getRun('leaf', MARKER) as RunHandle).forClient({ key: { text: 'k' } }).start('x', {})
       const job = { name: `leaf/${MARKER}/1.0.1`, host: 'h', maxAttempts: 1, durationMs: 1, error: 'a loop' }
       await recordBlockedJob(cluster.db, 'test', job)
     },

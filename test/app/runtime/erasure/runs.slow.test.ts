@@ -64,7 +64,7 @@ describe('deleting a run', () => {
   it('refuses a late retry of its start, but no other delayed start', () =>
     scenario(runs, async ({ app, hosts }) => {
       const key = { text: 'k', issuedAt: app.nowMs() }
-      const start = (id: string) => (app.getRun('echo', id) as RunHandle).withCallKey(key).start('x', {})
+      const start = (id: string) => (app.getRun('echo', id) as RunHandle).forClient({ key }).start('x', {})
       const run = await start('r')
       await run.result()
       await run.delete()

@@ -42,7 +42,7 @@ describe('an open run continues after a deploy that', () => {
     [
       'adds a step under patched',
       async (ctx) => {
-        if (ctx.patched('audit')) await ctx.step('audit', () => {})
+        if (ctx.patched('audit', ctx.runId)) await ctx.step('audit', () => {})
         await original(ctx)
       },
     ],
@@ -62,7 +62,7 @@ describe('an open run continues after a deploy that', () => {
     }))
 
   it('removes the call of patched, but keeps its step', () => {
-    const guarded: Part = async (ctx) => ctx.patched('audit') && ctx.step('audit', () => {})
+    const guarded: Part = async (ctx) => ctx.patched('audit', ctx.runId) && ctx.step('audit', () => {})
     return withHost([orderOf(guarded)], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf((ctx) => ctx.step('audit', () => {}))])
       expect(await run.result()).toBe('done')
@@ -73,8 +73,8 @@ describe('an open run continues after a deploy that', () => {
 describe('ctx.patched', () => {
   it('is false for the rest of a run that has passed it, and true in a new run', () => {
     const patched = orderOf(
-      async (ctx) => [ctx.patched('fix'), await original(ctx)],
-      async (ctx) => ctx.patched('fix'),
+      async (ctx) => [ctx.patched('fix', ctx.runId), await original(ctx)],
+      async (ctx) => ctx.patched('fix', ctx.runId),
     )
     return withHost([orderOf(original), echo], async (scenario) => {
       const old = await deployInMidRun(scenario, [patched])

@@ -67,7 +67,7 @@ describe('a journal', () => {
   it('lists the turns', () => {
     const brief = workflow(
       'brief',
-      async (ctx, cents: number) => ctx.patched('fix') && ctx.call(Wallet, 'ann').add(cents),
+      async (ctx, cents: number) => ctx.patched('fix', ctx.runId) && ctx.call(Wallet, 'ann').add(cents),
     )
     return withHost([brief, Wallet], async ({ app }) => {
       const run = await app.start(brief, 5, { id: 'b' })

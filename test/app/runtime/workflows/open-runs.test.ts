@@ -158,7 +158,7 @@ describe('a deploy', () => {
 
   it('counts the runs on an old patch, until their round ends', () => {
     const after: Part = (ctx, n) => ctx.continueAsNew(n)
-    const patched = subscriptionOf((ctx) => ctx.patched('tax@eu') && ctx.step('tax', () => 1), { after })
+    const patched = subscriptionOf((ctx) => ctx.patched('tax@eu', ctx.runId) && ctx.step('tax', () => 1), { after })
     return withRuns(
       3,
       subscriptionOf(() => {}, { after }),
@@ -179,7 +179,7 @@ describe('a deploy', () => {
       1,
       subscriptionOf(() => {}),
       async (scenario) => {
-        const many = subscriptionOf((ctx) => Array.from({ length: 50 }, (_, n) => ctx.patched(`fix ${n}`)))
+        const many = subscriptionOf((ctx) => Array.from({ length: 50 }, (_, n) => ctx.patched(`fix ${n}`, ctx.runId)))
         const { byOldPatch } = await deploy(scenario, many)
         expect([Object.keys(byOldPatch).length, byOldPatch['(others)']]).toEqual([33, 1])
       },
@@ -207,7 +207,7 @@ describe('a deploy', () => {
   })
 
   it('that replaces hosts one by one is not judged by the old ones', () => {
-    const patched = subscriptionOf((ctx) => ctx.patched('tax') && ctx.step('tax', () => 1))
+    const patched = subscriptionOf((ctx) => ctx.patched('tax', ctx.runId) && ctx.step('tax', () => 1))
     return withRuns(10, patched, async (scenario) => {
       // The runs have passed the patch. Now an owner with the earlier code is among the hosts, but is not the newest.
       await scenario.hosts[0]!.restart({ modules: [ownerOf(patched)] })

@@ -87,7 +87,7 @@ describe('a deploy that would accept many refused updates', () => {
         const run = await app.start('plan')
         await flood(run, { updates: 330, seats: 20 })
         const journal = await run.journal()
-        const patched = planOf((ctx) => (ctx.patched('more seats') ? 50 : 10))
+        const patched = planOf((ctx) => (ctx.patched('more seats', ctx.runId) ? 50 : 10))
         expect(await errorOf(checkReplay(generous, journal))).toMatch(/rejection of the update seats.*ctx.patched/)
         expect(await errorOf(checkReplay(patched, journal))).toBe('no error')
       },

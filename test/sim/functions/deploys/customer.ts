@@ -47,11 +47,11 @@ export class Customer {
     this.#months = code.monthsOf(id)
   }
 
-  /** A founder waits for its first step. The others know the field that a harmful release requires. */
+  /** A founder waits for its first step. */
   async start(app: App, { isFounder }: { isFounder: boolean }): Promise<void> {
     const monthsPerRound = isFounder ? NEVER : this.#random.pick([2, NEVER])
     const input = { price: DOLLARS, isFounder, monthsPerRound, month: 0, applied: [] } satisfies Account
-    const start = () => app.start('subscription', { ...input, ...(!isFounder && { region: 'eu' }) }, { id: this.#id })
+    const start = () => app.start('subscription', input, { id: this.#id })
     let run = await start().catch(ignoreExpectedError)
     while (run === undefined) {
       await this.#world.sleep(500)

@@ -7,7 +7,6 @@ export const HARMS = [
   'a bug in the loop',
   'a bug in an update',
   'a removed handler',
-  'a required field',
   'a broken version',
 ] as const
 

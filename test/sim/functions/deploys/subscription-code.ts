@@ -62,16 +62,26 @@ export class SubscriptionCode {
         ? [this.#define({ ...release, code: 'old' }, 1), this.#define(release, 2)]
         : [this.#define(release, 1)]
     if (release.harm !== 'a broken version') return versions
-    const options = { shards: this.#world.plan.shards, version: BROKEN_VERSION, ...schemasOf(release) }
+    const options = {
+      shards: this.#world.plan.shards,
+      version: BROKEN_VERSION,
+      migrations: { 1: addFee, 2: addFee },
+      ...schemasOf(release),
+    }
     return [...versions, workflow('subscription', options, async () => bug())]
   }
 
   #define(release: Release, version: number): object {
     const { code, harm } = release
-    const options = { shards: this.#world.plan.shards, version, ...schemasOf(release) }
+    const options = {
+      shards: this.#world.plan.shards,
+      version,
+      migrations: version === 1 ? {} : { 1: addFee },
+      ...schemasOf(release),
+    }
     return workflow('subscription', options, async (ctx, input) => {
       const account = input as Account
-      const isMoved = () => (code === 'patch' ? ctx.patched('moved reminder') : code !== 'old')
+      const isMoved = () => (code === 'patch' ? ctx.patched('moved reminder', account.month) : code !== 'old')
       let isClosed = false
       this.#expectParsed(release, account)
       this.#listen(ctx, account, release)
@@ -125,9 +135,9 @@ export class SubscriptionCode {
     if (isDue) await ctx.step('remind', () => void this.#month(ctx.runId, month).reminders.add(isMoved ? 'new' : 'old'))
   }
 
-  /** Code must see its own defaults, and each transform once, in replays too. */
+  /** A new version must see its own defaults, and all code each transform once, in replays too. */
   #expectParsed({ code }: Release, value: { readonly fee?: number; readonly price?: number }): void {
-    const hasFee = code === 'old' || value.fee === FEE
+    const hasFee = code !== 'version' || value.fee === FEE
     const hasPrice = value.price === undefined || value.price === 100 * DOLLARS
     if (!hasFee || !hasPrice) this.#world.report([`the ${code} code got ${JSON.stringify(value)}`])
   }
@@ -139,9 +149,11 @@ export class SubscriptionCode {
   }
 }
 
-function schemasOf({ code, harm }: Release): WorkflowOptions {
+function schemasOf({ code }: Release): WorkflowOptions {
   const added = code === 'old' ? {} : { fee: z.number().default(FEE) }
   const payload = z.object({ id: z.number(), seats: z.number(), ...added })
+  // The old code never reads this signal, so another schema for it would keep a run on the old version.
+  const pause = payload.extend({ fee: z.number().default(FEE) })
   const input = z.object({
     price: z.number().transform((dollars) => 100 * dollars),
     isFounder: z.boolean(),
@@ -149,9 +161,12 @@ function schemasOf({ code, harm }: Release): WorkflowOptions {
     month: z.number(),
     applied: z.array(z.number()),
     ...added,
-    ...(harm === 'a required field' && { region: z.string() }),
   })
-  return { input, signals: { note: payload, pause: payload, close: z.void() }, updates: { resize: { input: payload } } }
+  return { input, signals: { note: payload, pause, close: z.void() }, updates: { resize: { input: payload } } }
+}
+
+function addFee(account: Account): Account {
+  return { ...account, fee: FEE }
 }
 
 export function bug(): never {

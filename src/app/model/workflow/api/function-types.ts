@@ -45,6 +45,18 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates 
    * @defaultValue `'1h'`
    */
   readonly cleanupTimeout?: Duration
+  /**
+   * `migrations[n]` converts what version n passes to `ctx.continueAsNew` into the parsed input of version n + 1. An open
+   * run moves to this `version` when it continues as new, if migrations lead here from its own. A migration is replayed
+   * with the round that it begins, so it must be deterministic, and must stay until that round has ended.
+   *
+   * @defaultValue none, so open runs stay on their version
+   * @example
+   * ```ts
+   * const migrations = { 1: (old: { plan: string }) => ({ ...old, seats: 1 }) }
+   * ```
+   */
+  readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
 }
 
 /** The options of an inline step. They have the same meanings and defaults as those of a task. */
@@ -164,7 +176,7 @@ export interface WorkflowContext<
   readonly log: LeveledLogger
   /**
    * Becomes true once the round has used half of its 10,000 steps or 64 MiB of results, or a newer `version` of the
-   * function is deployed. See `continueAsNew`.
+   * function can take the run over. See `continueAsNew`.
    */
   readonly shouldContinueAsNew: boolean
   /**
@@ -278,10 +290,10 @@ export interface WorkflowContext<
    */
   readonly waitForSignal: string extends keyof Signals ? WaitForAnySignal : WaitForDeclaredSignal<Signals>
   /**
-   * Calls `handler` for each signal with this name, including those that are already queued, once the function next
-   * waits. Handlers start in the order of their signals, and run concurrently if they await. An error in one counts as
-   * the function's. A second call replaces the handler, and the returned function removes it. A deploy can add a
-   * handler without `ctx.patched`.
+   * Calls `handler` for each signal with this name. It gets those that are already queued before `onSignal` returns, so
+   * declare its variables first. Handlers start in the order of their signals, and run concurrently if they await. An
+   * error in one counts as the function's. A second call replaces the handler, and the returned function removes it. A
+   * deploy can add a handler without `ctx.patched`.
    *
    * @example
    * ```ts
@@ -297,11 +309,12 @@ export interface WorkflowContext<
     ? <T>(name: string, handler: (data: T) => unknown) => () => void
     : <Name extends keyof Signals>(name: Name, handler: (data: Signals[Name]) => unknown) => () => void
   /**
-   * Like `onSignal`, for `run.update`. The sender gets what the handler returns, up to 64 KiB. To refuse an update, throw
-   * `RejectedError`, preferably in the `validator`. A refusal does not undo the handler's changes to variables.
+   * Like `onSignal`, for `run.update`, except that queued updates come once the function next waits. The sender gets what
+   * the handler returns, up to 64 KiB. An error refuses the update, and keeps the handler's changes to variables. The
+   * sender gets the code of a `RejectedError`, and otherwise `FAILED`.
    *
-   * Any other error, except a step's failure or `NonRetryableError`, is a bug. Before the handler has waited for a step,
-   * the sender gets `FAILED`, and the update leaves no trace. Later, the function is retried until its code is fixed.
+   * A `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError` of the handler's own code is a bug, and undoes the update.
+   * If the handler has waited for a step by then, the function is instead retried until its code is fixed.
    *
    * @example
    * ```ts
@@ -378,24 +391,24 @@ export interface WorkflowContext<
    */
   nonCancellable<T>(body: () => T | PromiseLike<T>): Promise<T>
   /**
-   * Guards a change to the function's steps. Returns false in runs that passed this point under older code, and true in
-   * all others. In a loop, such a run gets true from its next iteration on. All places that use one name get the same
-   * answer within an iteration, so a step that has moved runs exactly once.
+   * Guards a change to the function's steps. Returns false if the run passed this point for `subject` under older code,
+   * and otherwise true. All calls with one name and subject get the same answer until the run continues as new.
+   *
+   * @param subject - The work that must be all old or all new, such as a month, an order id or `ctx.runId`.
    *
    * @example
    * ```ts
    * const sell = workflow('sell', async (ctx) => {
-   *   if (ctx.patched('count')) await ctx.call(Counter, 'sales').add(1)
+   *   if (ctx.patched('count', ctx.runId)) await ctx.call(Counter, 'sales').add(1)
    * })
    * ```
    */
-  patched(name: string): boolean
+  patched(name: string, subject: string | number): boolean
   /**
-   * Return this to start a new *round*: the function is called again with `input` and an empty journal, under its
-   * newest version. The run keeps its id and unread signals, and forgets its compensations. Children that nothing
-   * awaits go on, and still stop with the run.
+   * Return this to start a new round: the function is called again with `input` and an empty journal. The run keeps its
+   * id and unread signals, and forgets its compensations. Children that nothing awaits go on, and still stop with the run.
    *
-   * `input` is a parsed value. The schema checks it and adds its defaults, but does not transform it again.
+   * No schema parses `input`. The round uses the newest version if that has `migrations` for the run.
    */
   continueAsNew(input: Input): never
 }

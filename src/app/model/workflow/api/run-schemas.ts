@@ -41,6 +41,14 @@ export function runSchemasOf(
   }
 }
 
+/** Returns the schema of the data of a signal or an update, if it has one. */
+export function messageSchemaOf(
+  schemas: RunSchemas | undefined,
+  { name, isUpdate }: { readonly name: string; readonly isUpdate?: boolean | undefined },
+): Schema | undefined {
+  return isUpdate ? schemas?.updates.get(name)?.input : schemas?.signals.get(name)
+}
+
 /** @throws RejectedError `UNKNOWN_NAME` if the workflow declares other names of this kind. */
 export function expectDeclared(
   workflow: string,

@@ -5,7 +5,7 @@
  * For example, with `z.string().transform(Number)` the *accepted* type is `string`, and the *parsed* type is `number`.
  * A type parameter is `unknown` if there is no schema to infer it from, which `unknown extends T` detects.
  */
-import type { Accepting } from '../../../../common/base/schema.js'
+import type { Accepting, Schema } from '../../../../common/base/schema.js'
 
 /**
  * Lets the compiler infer what the schema in the option `input` accepts.
@@ -52,3 +52,13 @@ export type Sent<Accepted, Parsed> = unknown extends Accepted ? Parsed : Accepte
 export type SentSignals<Accepted, Parsed> = unknown extends Accepted
   ? Parsed
   : { [Name in keyof Parsed]: Sent<Accepted[Name & keyof Accepted], Parsed[Name]> }
+
+/**
+ * What a caller gets: the result as the schema in the option `output` has parsed it, if there is one.
+ * @inline
+ */
+export type Returned<OutputSchema, Result> = [OutputSchema] extends [Schema<infer Parsed>]
+  ? unknown extends Parsed
+    ? Result
+    : Parsed
+  : Result

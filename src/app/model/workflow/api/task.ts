@@ -17,6 +17,7 @@ import type { Random } from '../../../../common/base/ports.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../../entity/definition.js'
 import { limitSpecsOf } from '../../limit/limit.js'
 import type { LimitSpec } from '../../limit/protocol.js'
+import type { InputMigrations } from './input-migrations.js'
 import type { RunSchemas } from './run-schemas.js'
 import type { Task, TaskOptions } from './task-types.js'
 import type { AnyTask } from './types.js'
@@ -131,8 +132,10 @@ export interface TaskDefinition {
    * calling it once.
    */
   readonly isDurable?: true
-  /** For a workflow function, the schemas of its input, signals, updates and published values. */
+  /** The schemas of a workflow function, an `fn`, or the graph whose last step this is. `output` parses the result. */
   readonly runSchemas?: RunSchemas
+  /** Only a workflow function has these. */
+  readonly inputMigrations?: InputMigrations
   /** The handler is the body of `ctx.transaction`, and takes a `Transaction`. */
   readonly isTransaction?: true
   /** For a transaction, how long it may keep other writers away from the keys that it has read. */
@@ -205,6 +208,16 @@ export function functionTask(name: string, options: TaskOptions, handler: Handle
   const id = `${name}()@${options.version}`
   const definition = taskDefinitionOf(id, { ...options, maxAttempts: FUNCTION_ATTEMPTS_MAX }, handler)
   return Object.assign(definition, { isDurable: true as const, [TASK_BRAND]: COPY_VERSION })
+}
+
+/**
+ * Defines the last step of a graph that has an `output` schema. It returns its argument, which the worker then parses like
+ * the result of an `fn`. So a large result works too, and the schema is that of the run's version.
+ * No ordinary task can have the same id.
+ */
+export function outputTask(graph: string, version: number): Task {
+  const name = `${graph}(output)`
+  return taskOf({ ...taskDefinitionOf(`${name}@${version}`, { maxAttempts: 1 }, (_, result) => result), name, version })
 }
 
 /** Applies the defaults to options whose types have been checked. */

@@ -75,9 +75,9 @@ export interface Cancellation {
 
 /** The options of {@link graph}. {@link workflow} takes them too. */
 export interface GraphOptions<Input = unknown, Signals = AnySignals> {
-  /** Validates the input of each run. The function gets the parsed value, and always runs on a host. */
+  /** Parses the input of each run, once, at its start. The function gets the parsed value, and always runs on a host. */
   readonly input?: Schema<Input>
-  /** Describes the result in the OpenAPI document. A parent function checks it, and gets its defaults. */
+  /** Parses the result, once, at the return. Callers and parents get the parsed value, and OpenAPI describes it. */
   readonly output?: Schema
   /** Declares all signals, each with the schema of its data. This types `w.waitForSignal` and `run.signal`. */
   readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
@@ -647,23 +647,6 @@ export interface HistoryEvent {
 }
 
 /**
- * Says how a stored input or signal came about, so that the schema of a later release can parse it again.
- * @inline
- */
-export interface ValueOrigin {
-  /** When the run accepted the value. A schema that reads the clock gets this time. */
-  readonly at: number
-  /** For the input of a later round, when the run started. A date that had to be in the future then stays valid. */
-  readonly firstAt?: number
-  /** What the caller has sent, unless that equals the stored value. */
-  readonly sent?: readonly [unknown]
-  /** Set if the value may have been transformed, and nobody has sent it, as with the input of `ctx.continueAsNew`. */
-  readonly isParsed?: true
-  /** With `isParsed`, the run's first input, which shows what the schema transforms. */
-  readonly example?: readonly [unknown]
-}
-
-/**
  * The outcome of a step, as a workflow function has received it.
  * @inline
  */
@@ -680,8 +663,8 @@ export interface JournalOutcome {
   readonly cancelled?: Cancellation
   /** The id of the update whose data this is. */
   readonly update?: string
-  /** Set for a signal or an update, unless Holdfast 0.4 has stored it. */
-  readonly origin?: ValueOrigin
+  /** For a signal or an update, what its sender has sent, unless that equals `value`. */
+  readonly origin?: { readonly sent?: readonly [unknown] }
 }
 
 /**
@@ -716,7 +699,9 @@ export interface JournalTurn {
   readonly outcome?: JournalOutcome
   /** The steps that the function asked for. A replay does not compare those of the type `handler`. */
   readonly steps: readonly JournalStep[]
-  /** The names for which `ctx.patched` first returned true in this turn. `name#2` means from its second call on. */
+  /** The queued signals that handlers have received as they were set. */
+  readonly signals?: readonly JournalOutcome[]
+  /** The decisions that a replay must follow, such as `#patch:NAME` if the code had that patch. */
   readonly patches?: readonly string[]
   /** The steps that have lost a race, and whose outcomes follow in later turns. */
   readonly cancels?: readonly string[]
@@ -740,8 +725,8 @@ export interface Journal {
   readonly round: number
   /** The input of this round. */
   readonly input: unknown
-  /** Missing in a journal that Holdfast 0.4 has printed. */
-  readonly inputOrigin?: ValueOrigin
+  /** The version that has produced `input`, if the run has changed its version. `migrations` lead from there. */
+  readonly inputVersion?: number
   /** The committed turns, oldest first. */
   readonly turns: readonly JournalTurn[]
 }

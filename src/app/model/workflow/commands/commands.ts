@@ -23,6 +23,7 @@ import { resetOf } from '../reducers/output-events.js'
 import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
 import type { ChildTag, ParentLink } from '../state/child-protocol.js'
 import type { JoinedStart, NodeState, SizedValue } from '../state/node.js'
+import type { ParsedMessage } from '../state/parsing.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from '../state/permit-state.js'
 import {
   actionAt,
@@ -34,6 +35,7 @@ import {
   nodesOf,
   type RunEntityState,
   type RunState,
+  sentDataOf,
   stopOf,
   VALUES_BYTES_MAX,
 } from '../state/run.js'
@@ -68,9 +70,7 @@ export interface BuiltGraph {
   readonly parentScope?: RunState['parentScope']
 }
 
-interface GraphSignal {
-  readonly value: unknown
-  readonly isEmpty: boolean
+interface GraphSignal extends ParsedMessage {
   readonly start?: JoinedStart | undefined
 }
 
@@ -193,8 +193,9 @@ export const commands = {
         `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
       )
     }
-    const sized = checkedValue(run, node, value, data.start?.bytes)
-    const sent = data.start === undefined ? {} : { start: data.start }
+    // A successor may have another version, which must parse the signal itself.
+    const sent = data.start === undefined ? {} : { start: data.start, origin: { sent: [sentDataOf(data)] as const } }
+    const sized = checkedValue(run, node, value, data.start && sizeOf(`the signal ${name}`, sent))
     ctx.emit('signaled', { ...baseEvent, ...sized, sent, ...(dueAt !== null && { dueAt }) })
   },
 

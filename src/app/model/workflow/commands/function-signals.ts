@@ -7,15 +7,15 @@
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
-import { isEqualValue } from '../../entity/equality.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import type { StartSignal, ValueOrigin } from '../api/types.js'
+import type { StartSignal } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
-import { addressKey, addressOfWait, closedUpdateProblem, hiddenHandlerProblem } from '../reducers/inbox.js'
+import { addressKey, addressOfWait, closedUpdateProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
 import type { JoinedStart, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
+import type { ParsedMessage, SentMessage } from '../state/parsing.js'
 import type { RunState } from '../state/run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
@@ -33,20 +33,14 @@ const AWAITED_MAX = { signals: UNREAD_MAX.signals + 10, bytes: UNREAD_MAX.bytes 
 /** The limit on unanswered updates. One commit must be able to write the answers to all of them. */
 const OPEN_UPDATES_MAX = 250
 
-interface Signal {
-  readonly name: string
-  /** The data as it was sent, and as its schema has parsed it. */
-  readonly data: unknown
-  readonly value: unknown
-  readonly isEmpty?: boolean
+interface Signal extends SentMessage, ParsedMessage {
   readonly atMs?: number | undefined
   readonly idempotencyKey: string | undefined
-  readonly question?: string | undefined
   readonly start?: JoinedStart | undefined
 }
 
 export function queueSignal(ctx: RunContext, signal: Signal): void {
-  const { name, data, value, isEmpty, atMs, idempotencyKey, question, start } = signal
+  const { name, data, value, origin, isEmpty, atMs, idempotencyKey, question, start } = signal
   const run = asFunctionRun(requireRun(ctx))
   expectName('the name of the signal', name)
   if (question !== undefined) expectId('question', question)
@@ -60,7 +54,7 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
     name,
     value,
     bytes,
-    origin: originOf(ctx, signal),
+    ...(origin && { origin }),
     ...(isUnexpected(run, { name, question }) && { isUnexpected: true }),
     ...(isEmpty && { isEmpty }),
     ...(question && { question }),
@@ -78,7 +72,7 @@ export function hasReceived(run: RunState | undefined, { name, idempotencyKey }:
 
 /** Returns the id under which the sender finds the answer. */
 export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempotencyKey: string }): string {
-  const { name, data, value, idempotencyKey } = update
+  const { name, data, value, origin, idempotencyKey } = update
   const run = requireRun(ctx)
   if (!isFunctionRun(run)) throw rejection('INVALID_STATE', `${ctx.id} is a run of a graph, which takes no updates`)
   const { openUpdates, answeredUpdates } = run.function
@@ -101,17 +95,13 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
     name,
     value,
     bytes,
-    origin: originOf(ctx, update),
+    ...(origin && { origin }),
     ...(isUnexpected(run, { name, isUpdate: true }) && { isUnexpected: true }),
     isUpdate: true,
     update: id,
     key,
   })
   return id
-}
-
-function originOf({ nowMs }: RunContext, { data, value }: Signal): ValueOrigin {
-  return isEqualValue(data, value) ? { at: nowMs } : { at: nowMs, sent: [data] }
 }
 
 /**
@@ -145,8 +135,6 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
   if (wait === undefined) expectActive(ctx, run, `${isUpdate ? 'update' : 'signal'} ${name} is too late`)
   const isListening =
     wait !== undefined || index.find('matched', ({ spec }) => addressOfWait(spec) === key) !== undefined
-  if (!isListening && run.function.hiddenHandlers?.includes(key))
-    throw rejection('NOT_WAITING', `${ctx.id} would ignore this, because ${hiddenHandlerProblem(key)}`)
   if (question !== undefined) {
     // A question takes only one answer, so none may be in the inbox yet.
     if (wait !== undefined && run.function.signals.every((each) => addressKey(each) !== key)) return
@@ -169,16 +157,13 @@ function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
  * Returns the signal's size, or rejects it if the inbox is full. The signal cannot wait for room instead. The messages
  * of one sender arrive in order, so a waiting signal would hold up a `cancel` that was sent after it.
  */
-function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
+function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal): number {
   const { signals } = run.function
-  const { name, value, question = '', start } = signal
-  const late = run.function.late?.signals ?? []
-  // Late signals stay in the run although their handler takes them, so they must leave the reserve to others.
-  const mayBeLate = start !== undefined && late.length > 0
-  const max = mayBeLate || openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
-  const count = signals.length + late.length
-  const bytes = sizeOf(`the signal ${name}`, [name + question, value, ...(originOf(ctx, signal).sent ?? [])])
-  const held = [...signals, ...late, { bytes, start }]
+  const { name, value, origin, question = '', start } = signal
+  const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
+  const count = signals.length
+  const bytes = sizeOf(`the signal ${name}`, [name + question, value, ...(origin?.sent ?? [])])
+  const held = [...signals, { bytes, start }]
   const unreadBytes = held.reduce((sum, each) => sum + each.bytes + (each.start?.bytes ?? 0), 0)
   if (count < max.signals && unreadBytes <= max.bytes) return bytes
   const problem = `${ctx.id} would have ${count + 1} unread signals of ${unreadBytes} bytes`

@@ -18,7 +18,7 @@ import type { DiscardedSignal, DiscardedSignals, JournalStep } from '../api/type
 import type { NodeSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
 import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
-import { type JournalEntry, type StoredTurn, validTurns } from '../rows/journal.js'
+import { type JournalEntry, messageNameOf, type StoredTurn, validTurns } from '../rows/journal.js'
 import { FUNCTION_NODE } from '../state/node.js'
 import { type FunctionRun, nodesOf } from '../state/run.js'
 import { listDiscarded } from '../state/unread-signals.js'
@@ -101,7 +101,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
 
   const { round, nextNumber } = run.function
   const forgotten = withdrawnTurns
-    .flatMap(([, turn]) => forgottenSignalOf(turn, entries, withdrawnSteps) ?? [])
+    .flatMap(([, turn]) => forgottenSignalsOf(turn, entries, withdrawnSteps))
     .filter((each) => !refused.has(each.step))
   const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
   // The children that earlier rounds have left behind are no part of this round.
@@ -122,20 +122,21 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   }
 }
 
-/** Returns the signal or update that a withdrawn turn has received, unless the restart delivers it again. */
-function forgottenSignalOf(
-  { at, outcome }: StoredTurn,
+/** Returns the signals and updates that a withdrawn turn has received, unless the restart delivers them again. */
+function forgottenSignalsOf(
+  { at, outcome, signals = [] }: StoredTurn,
   entries: readonly JournalEntry[],
   withdrawnSteps: ReadonlyMap<string, JournalStep>,
-): { step: string; signal: DiscardedSignal } | undefined {
+): { step: string; signal: DiscardedSignal }[] {
   const type = outcome && withdrawnSteps.get(outcome.step)?.type
-  if (outcome === undefined || (type !== 'signal' && type !== 'handler')) return undefined
   // After an earlier restart, the outcome only points to the turn that has first received it.
-  const { step, bytes, value } = outcome.entry === undefined ? outcome : (entries[outcome.entry] as StoredTurn).outcome!
+  const first = outcome?.entry === undefined ? outcome : (entries[outcome.entry] as StoredTurn).outcome
   // A wait that has timed out or was cancelled has no bytes.
-  if (bytes === 0) return undefined
-  const [name = step] = step.split('#')
-  return { step, signal: { name, value, at, reason: 'restarted' } }
+  const isSignal = (type === 'signal' || type === 'handler') && first !== undefined && first.bytes > 0
+  return (isSignal ? [first, ...signals] : signals).map(({ step, value }) => ({
+    step,
+    signal: { name: messageNameOf(step), value, at, reason: 'restarted' },
+  }))
 }
 
 /**

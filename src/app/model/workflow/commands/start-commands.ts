@@ -9,6 +9,7 @@ import type { Graph } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
 import { type RunContext, rejection, requireRun } from '../reducers/context.js'
 import type { JoinedStart } from '../state/node.js'
+import type { ParsedMessage, SentMessage } from '../state/parsing.js'
 import type { RunEntityState } from '../state/run.js'
 import { type BuiltGraph, parentLink, start } from './commands.js'
 import { hasReceived } from './function-signals.js'
@@ -27,9 +28,11 @@ interface StartDeps {
   /** Builds the graph of a child, with the versions of the code that its parent requires. */
   readonly buildChild: (input: unknown, pins: VersionPins) => BuiltGraph
   readonly sendSignal: (ctx: RunContext, signal: StartSignal, start: JoinedStart | undefined) => void
+  /** Parses a message with the schemas of the current run. */
+  readonly parse: (ctx: RunContext, message: SentMessage) => ParsedMessage
 }
 
-export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }: StartDeps) {
+export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal, parse }: StartDeps) {
   function startRoot(ctx: RunContext, given: unknown, options: RunOptions, graph?: Graph): void {
     const { fairnessKey = '', priority, owner, labels } = options
     const { input, built } = largeStarts.resolve(ctx, given, 'root')
@@ -72,7 +75,7 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
     },
 
     startSuccessor(ctx: RunContext, { startedAt }: RunFields<'startSuccessor'>): void {
-      startSuccessor(ctx, startedAt, (input, options) => startRoot(ctx, input, options))
+      startSuccessor(ctx, startedAt, { startRoot: (input, options) => startRoot(ctx, input, options), parse })
     },
   }
 }

@@ -14,11 +14,18 @@ import { type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { describeLargeValue, isLargeValue } from '../rows/large-values.js'
 import { isReusableId } from '../state/causes.js'
 import type { JoinedStart } from '../state/node.js'
+import type { ParsedMessage, SentMessage } from '../state/parsing.js'
 import type { RunState } from '../state/run.js'
+import { sentDataOf } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
 import { divideUnreadSignals, type SignalWithStart } from '../state/unread-signals.js'
 import { commands } from './commands.js'
 import { replace } from './id-reuse.js'
+
+interface SuccessorDeps {
+  startRoot(input: unknown, options: RunOptions): void
+  parse(ctx: RunContext, message: SentMessage): ParsedMessage
+}
 
 /** Returns what to store of a start that joins the current run, or undefined if that start allows no successor. */
 export function joinedStartOf(ctx: RunContext, input: unknown, options: RunOptions): JoinedStart | undefined {
@@ -41,11 +48,7 @@ export function joinedStartOf(ctx: RunContext, input: unknown, options: RunOptio
  * Replaces the run that started at `startedAt`, and gives its signals to the new one, all in one commit. It does nothing
  * if the request is out of date, because it was delivered before, or because an operator has restarted the run since.
  */
-export function startSuccessor(
-  ctx: RunContext,
-  startedAt: number,
-  startRoot: (input: unknown, options: RunOptions) => void,
-): void {
+export function startSuccessor(ctx: RunContext, startedAt: number, { startRoot, parse }: SuccessorDeps): void {
   const run = requireRun(ctx)
   const sender = HandlerContext.senderOf(ctx)
   // The replies to other messages would reach the successor's steps. The run asks again once they have come.
@@ -56,12 +59,17 @@ export function startSuccessor(
   replace(ctx, run, left)
   // A start can join a run only if it names that run's owner, and no labels that the run lacks.
   startRoot(input.value, { fairnessKey, priority, owner: run.owner, labels: run.labels })
-  inheritSignals(ctx, passedOn, run)
+  if (requireRun(ctx).version === run.version) return inheritSignals(ctx, passedOn, run)
+  const parsed = passedOn.map((signal) => {
+    const { name, at, bytes, start } = signal
+    return { name, at, bytes, start, ...parse(ctx, { name, data: sentDataOf(signal) }) }
+  })
+  inheritSignals(ctx, parsed, run)
 }
 
 function inheritSignals(ctx: RunContext, signals: readonly SignalWithStart[], predecessor: RunState): void {
   if (requireRun(ctx).function === undefined) {
-    for (const { name, value, isEmpty = false } of signals) commands.signal(ctx, { name }, { value, isEmpty })
+    for (const signal of signals) commands.signal(ctx, { name: signal.name }, { ...signal, start: undefined })
     return
   }
   ctx.emit('signalsInherited', { count: signals.length, keys: predecessor.function?.signalKeys ?? [] })

@@ -16,7 +16,7 @@ import {
   ONE_VALUE,
 } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
-import { type Schema, ValidationError } from '../../../../common/base/schema.js'
+import { HandlerContext } from '../../entity/context.js'
 import {
   builtInEntity,
   definitionOf,
@@ -33,9 +33,9 @@ import { decode } from '../../entity/values.js'
 import { limitSpecsOf } from '../../limit/limit.js'
 import type { LimitSpec } from '../../limit/protocol.js'
 import type { GraphBuilder, Ref } from '../api/builder-types.js'
-import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from '../api/run-schemas.js'
-import type { AcceptedValues, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
-import { optionsAndFunction, tasksIn } from '../api/task.js'
+import { type FunctionSchemas, type RunSchemas, runSchemasOf } from '../api/run-schemas.js'
+import type { AcceptedValues, Returned, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
+import { isTask, optionsAndFunction, outputTask, tasksIn } from '../api/task.js'
 import type { AnySignals, GraphOptions, Workflow } from '../api/types.js'
 import { type BuiltGraph, commands } from '../commands/commands.js'
 import { queueSignal, queueUpdate } from '../commands/function-signals.js'
@@ -54,8 +54,8 @@ import { restart } from '../commands/restart.js'
 import { startCommands } from '../commands/start-commands.js'
 import { fireDueTimers, withEffects } from '../effects/effects.js'
 import { permitGranted } from '../effects/permits.js'
-import { ASYNC_ADVICE, buildGraph, copyIntoRun } from '../graphs/builder.js'
-import { checkGraph, type Graph, invalid, type RunSettings } from '../graphs/graph.js'
+import { ASYNC_ADVICE, buildGraph } from '../graphs/builder.js'
+import { checkGraph, type Graph, invalid, isEdge, type NodeSpec, type RunSettings } from '../graphs/graph.js'
 import {
   applicablePins,
   expectPinnedVersions,
@@ -68,11 +68,23 @@ import {
 } from '../graphs/versions.js'
 import { type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { reducers } from '../reducers/reducers.js'
-import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from '../rows/large-values.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue } from '../rows/large-values.js'
 import { RUN_FORMAT } from '../rows/run-format.js'
 import { RUN_LOG } from '../rows/run-log.js'
 import type { JoinedStart } from '../state/node.js'
+import {
+  type EarlierParses,
+  missingVersionProblem,
+  needsOwnSchemas,
+  type ParsedMessage,
+  parseData,
+  parseMessage,
+  type SentMessage,
+  unwrapParsed,
+} from '../state/parsing.js'
 import type { RunEntityState } from '../state/run.js'
+import { isFinished } from '../state/run.js'
+import { hashOf } from '../state/value-hash.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
 
@@ -100,6 +112,8 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   readonly runLimits: readonly LimitSpec[] | undefined
   /** Lets the host hand a large input, which it has loaded beforehand, to the synchronous command `start`. */
   readonly largeStarts: LargeStarts
+  /** The versions that the host lists. */
+  readonly hostedVersions: readonly number[]
   /** Keeps idempotency keys apart from other clusters' keys. A host sets it when it registers the workflow. */
   readonly salt?: string
   /** Whether the user's function has a parameter for the input, without a default. */
@@ -132,24 +146,39 @@ export function graph<
   RawInput = unknown,
   RawSignals = unknown,
   InputSchema = unknown,
+  OutputSchema = unknown,
 >(
   name: Name,
-  options: GraphOptions<Input, Signals> & AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema },
+  options: GraphOptions<Input, Signals> &
+    AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema; readonly output?: OutputSchema },
   build: (w: GraphBuilder<Signals>, input: Input) => Result,
 ): Workflow<
   Sent<RawInput, Input>,
-  Result extends Ref<infer Value> ? Value : Result,
+  Returned<OutputSchema, Result extends Ref<infer Value> ? Value : Result>,
   SentSignals<RawSignals, Signals>
 > & { readonly type: Name } & WithParsedTypes<Input, Signals, InputSchema>
 export function graph(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')
-  const graphFrom = (settings: RunSettings, input: unknown) => buildGraph(build, settings, input)
+  const { version = 1, output, signals = {} } = options
+  const lastStep = output && outputTask(name, version)
+  const graphFrom = (settings: RunSettings, input: unknown) => {
+    const built = buildGraph(build, settings, input)
+    const nodes = built.nodes.map(
+      (spec): NodeSpec =>
+        spec.type === 'signal' && !Object.hasOwn(signals, spec.target) ? { ...spec, hasNoSchema: true } : spec,
+    )
+    if (!isTask(lastStep)) return { ...built, nodes }
+    nodes.push({ type: 'task', target: lastStep.id, inputs: [built.result] })
+    // The new result is optional if the old one was.
+    return { ...built, nodes, result: { ...(isEdge(built.result) && built.result), node: nodes.length - 1 } }
+  }
   const definition = defineWorkflow(name, options, graphFrom, { takesInput: build?.length > 1 })
   expectArgument("the graph's function", build, 'a function')
   if (Reflect.get(build, Symbol.toStringTag) === 'AsyncFunction')
     throw invalid(`the function of the graph ${name} is async; ${ASYNC_ADVICE}`)
-  return definition
+  // A host of the graph is then also a worker for its last step.
+  return { ...lastStep, ...definition }
 }
 
 /** Defines a graph or a workflow function. `graphFrom` gets a validated copy of a run's input. */
@@ -188,6 +217,7 @@ export function defineWorkflow(
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, handlers),
     largeStarts,
+    hostedVersions: [version],
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
     warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
@@ -226,6 +256,7 @@ export function withHostedVersions(
       ...definition,
       commands: runEntity(definition.type, definition.shards, handlers).commands,
       largeStarts,
+      hostedVersions: codes.map(({ workflowVersion }) => workflowVersion),
     }
     result.set(definition.type, hosted)
   }
@@ -272,8 +303,8 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     // function is ignored. The function runs on the hosts, so its version is not the caller's to choose.
     const given = sent?.isFunction ? undefined : sent
     const code = codeOf(given?.version) ?? newest
-    // A caller's graph may have been built from an input that this host's schema does not accept.
-    const graph = given && !code.runSchemas.input ? given : code.graphOf(input)
+    // A caller's graph may have been built without this host's schemas.
+    const graph = given && !code.runSchemas.input && !code.runSchemas.output ? given : code.graphOf(input)
     checkGraph(graph)
     return { graph, versions: versionsToPin(graph.nodes, hosted.versions) }
   }
@@ -289,22 +320,16 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const largeStarts = new LargeStarts((input, child) =>
     child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
   )
-  const signalSchemaOf = (ctx: RunContext, signal: string) =>
-    (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
-  const parseSignal = (ctx: RunContext, signal: string, data: unknown) =>
-    parseData(`the signal ${signal}`, signalSchemaOf(ctx, signal), data)
-  const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
+  const parse = (ctx: RunContext, message: SentMessage) =>
+    parseForRun(ctx, codeOf(requireRun(ctx).version)?.runSchemas, message)
   function sendSignal(ctx: RunContext, fields: RunFields<'signal'>, start?: JoinedStart): void {
-    const { name: signal, data, atMs, idempotencyKey, question } = fields
-    const value = parseSignal(ctx, signal, data)
-    expectNoReference(value)
-    if (question !== undefined && requireRun(ctx).function === undefined)
+    const { name, data, atMs, idempotencyKey, question } = fields
+    const parsed = parse(ctx, { name, data })
+    if (requireRun(ctx).function !== undefined)
+      return queueSignal(ctx, { name, data, atMs, idempotencyKey, question, start, ...parsed })
+    if (question !== undefined)
       throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
-    // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
-    const isEmpty = value === undefined || (value === null && signalSchemaOf(ctx, signal) === undefined)
-    if (ctx.state.run?.function === undefined) return commands.signal(ctx, fields, { value, isEmpty, start })
-    expectDeclared(name, schemasOf(ctx), 'signals', signal)
-    queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question, start })
+    commands.signal(ctx, fields, { start, ...parsed })
   }
   const handlers: CommandHandlers<typeof runCommands, RunContext> = {
     ...commands,
@@ -312,6 +337,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
       largeStarts,
       buildRoot,
       buildChild,
+      parse,
       sendSignal: (ctx, { name, data, idempotencyKey }, start) =>
         sendSignal(ctx, { name, data, idempotencyKey }, start),
     }),
@@ -323,29 +349,31 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     retryForParent,
     restart,
     signal: sendSignal,
-    update(ctx, { name: update, data, idempotencyKey }) {
-      expectDeclared(name, schemasOf(ctx), 'updates', update)
-      const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
-      const value = parseData(`the update ${update}`, schema, data)
-      expectNoReference(value)
-      return queueUpdate(ctx, { name: update, data, value, idempotencyKey })
+    update: (ctx, fields) => queueUpdate(ctx, { ...fields, ...parse(ctx, { ...fields, isUpdate: true }) }),
+    override(ctx, { step, value: data }) {
+      const isGraph = requireRun(ctx).function === undefined
+      commands.override(ctx, { step, value: isGraph ? parse(ctx, { name: step, data }).value : data })
     },
-    override: (ctx, { step, value }) => commands.override(ctx, { step, value: parseSignal(ctx, step, value) }),
   }
   return { handlers: toEntityCommands(runCommands, handlers, withEffects), largeStarts }
 }
 
-function parseData(what: string, schema: Schema | undefined, data: unknown): unknown {
-  return schema === undefined ? data : copyIntoRun('the data', validate(what, schema, data))
-}
-
-/**
- * Rejects data that looks like the reference to a large value. The run would try to load that value, and be stuck for
- * good.
- */
-function expectNoReference(data: unknown): void {
-  if (isLargeValue(data))
-    throw new ValidationError('the data', [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
+/** `schemas` are those of the run's version, if this host has it. */
+function parseForRun(ctx: RunContext, schemas: RunSchemas | undefined, message: SentMessage): ParsedMessage {
+  const run = requireRun(ctx)
+  const { definition, driverData } = HandlerContext.senderOf(ctx)
+  const { checkedHash, parsedByWorker } = (driverData ?? {}) as EarlierParses
+  const mayBeTaken = needsOwnSchemas(run, message.name)
+  const parse = () => {
+    if (schemas !== undefined || !mayBeTaken)
+      return run.function === undefined ? parseData(schemas, message) : parseMessage(definition.type, schemas, message)
+    if (parsedByWorker === undefined) throw versionChanged(missingVersionProblem(definition.type, ctx.id, run))
+    return unwrapParsed(parsedByWorker, message)
+  }
+  const parsed = parse()
+  if (checkedHash === undefined || isFinished(run.status) || checkedHash === hashOf([parsed.value])) return parsed
+  const problem = `version ${run.version} of the workflow, which ${ctx.id} uses, parses ${message.name} into another value than the access rule has seen`
+  throw versionChanged(`${problem}; keep its schema while such runs are open, and give the new form a new name`)
 }
 
 /** Calls the function that a workflow has as its `limit` option. */

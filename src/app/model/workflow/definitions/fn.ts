@@ -2,12 +2,14 @@
 
 import { expectArgument } from '../../../../common/base/arguments.js'
 import type { Handler } from '../../entity/definition.js'
-import type { AcceptedInput, Sent, WithParsedTypes } from '../api/sent-types.js'
+import type { GraphBuilder } from '../api/builder-types.js'
+import type { AcceptedInput, Returned, Sent, WithParsedTypes } from '../api/sent-types.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'
 import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
 import type { GraphOptions, Workflow } from '../api/types.js'
-import { checkParsed } from '../rows/stored-values.js'
-import { graph } from './definition.js'
+import { buildGraph } from '../graphs/builder.js'
+import type { RunSettings } from '../graphs/graph.js'
+import { defineWorkflow } from './definition.js'
 
 /**
  * The options of {@link fn}, which combine the options of a task and of a workflow. Three defaults differ:
@@ -43,27 +45,28 @@ export function fn<
   Name extends string = string,
   RawInput = unknown,
   InputSchema = unknown,
+  OutputSchema = unknown,
 >(
   name: Name,
-  options: FnOptions<Input> & AcceptedInput<RawInput> & { readonly input?: InputSchema },
+  options: FnOptions<Input> &
+    AcceptedInput<RawInput> & { readonly input?: InputSchema; readonly output?: OutputSchema },
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result, Sent<RawInput, Input>> & { readonly type: Name } & WithParsedTypes<Input, unknown, InputSchema>
+): Fn<Input, Returned<OutputSchema, Result>, Sent<RawInput, Input>> & { readonly type: Name } & WithParsedTypes<
+    Input,
+    unknown,
+    InputSchema
+  >
 export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
-  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, withCheckedInput(handler, options))
+  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
   const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
-  const runs = graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input))
+  const build: Handler = (w, input) => (w as GraphBuilder).run(step, input)
+  const graphFrom = (settings: RunSettings, input: unknown) => buildGraph(build, settings, input)
+  const runs = defineWorkflow(name, { ...defaults, ...workflowOptions }, graphFrom, { takesInput: handler.length > 1 })
   // One object is both the workflow and the task, so it can be passed wherever either is expected.
-  const definition = { ...runs, ...step, takesInput: handler.length > 1 }
-  return definition
-}
-
-/** The input may have been parsed by the schema of an earlier release, if a deploy came before the task's attempt. */
-function withCheckedInput(handler: Handler, { input: schema }: FnOptions): Handler {
-  if (schema === undefined || typeof handler !== 'function') return handler
-  return (context, input) => handler(context, checkParsed('the input', schema, input))
+  return { ...runs, ...step }
 }

@@ -6,7 +6,8 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
-import type { AcceptedValues, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
+import { InputMigrations } from '../api/input-migrations.js'
+import type { AcceptedValues, Returned, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
 import { functionTask, optionsAndFunction } from '../api/task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
 import { copyIntoRun } from '../graphs/builder.js'
@@ -47,12 +48,19 @@ export function workflow<
   RawInput = unknown,
   RawSignals = unknown,
   InputSchema = unknown,
+  OutputSchema = unknown,
 >(
   name: Name,
   options: WorkflowOptions<Input, Signals, Updates, Published> &
-    AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema },
+    AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema; readonly output?: OutputSchema },
   handler: (ctx: WorkflowContext<Input, Signals, Updates, Published>, input: Input) => PromiseLike<Result>,
-): Workflow<Sent<RawInput, Input>, Result, SentSignals<RawSignals, Signals>, Updates, Published> & {
+): Workflow<
+  Sent<RawInput, Input>,
+  Returned<OutputSchema, Result>,
+  SentSignals<RawSignals, Signals>,
+  Updates,
+  Published
+> & {
   readonly type: Name
 } & WithParsedTypes<Input, Signals, InputSchema>
 export function workflow(name: string, ...rest: unknown[]): Workflow {
@@ -63,11 +71,12 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     cleanupTimeout,
     updates = {},
     published = {},
+    migrations = {},
     ...workflowOptions
   } = options
   expectOptions(
-    { concurrency, updates, published },
-    { concurrency: 'a positive integer', updates: 'an object', published: 'an object' },
+    { concurrency, updates, published, migrations },
+    { concurrency: 'a positive integer', updates: 'an object', published: 'an object', migrations: 'an object' },
   )
   const cleanup = cleanupTimeout !== undefined && {
     cleanupTimeoutMs: durationMs('cleanupTimeout', cleanupTimeout, { minMs: 1 }),
@@ -94,5 +103,6 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     { updates, published, takesInput: handler.length > 1 },
   )
   const task = functionTask(name, { version: definition.workflowVersion, concurrency }, handler)
-  return { ...task, ...definition }
+  const inputMigrations = new InputMigrations(definition.workflowVersion, migrations)
+  return Object.assign({ inputMigrations }, task, definition)
 }

@@ -8,19 +8,18 @@
  */
 
 import { HandlerContext } from '../../entity/context.js'
-import type { EntityDefinition } from '../../entity/definition.js'
 import { encode } from '../../entity/values.js'
-import { isTask } from '../api/task.js'
 import { remainingSteps } from '../reducers/advance-function.js'
 import type { RunContext } from '../reducers/context.js'
 import { journalKeys } from '../rows/journal.js'
 import { indexOf } from '../state/node-index.js'
-import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../state/run.js'
+import { type FunctionRun, isFinished, nodeAt } from '../state/run.js'
 import { hasCompensation, holdsValue } from '../state/status.js'
 import { divideUnreadSignals } from '../state/unread-signals.js'
 import { stepErrorOf } from '../steps/errors.js'
 import { syncIntents } from './intents.js'
 import { journalOf, writeResultRow } from './results.js'
+import { codeForNextRound, versionChangeOf } from './version-changes.js'
 
 /**
  * The state holds this many bytes of results that are waiting to be delivered. The others get rows of their own, so
@@ -41,8 +40,8 @@ export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinis
   spillFailures(ctx, run)
   const { definition } = HandlerContext.senderOf(ctx)
   if (isRoundOver(run)) ctx.emit('continued', { at: ctx.nowMs, ...codeForNextRound(definition, run) })
-  if (mustChangeVersion(definition, run))
-    ctx.emit('versionChanged', { at: ctx.nowMs, ...codeForNextRound(definition, run) })
+  const change = versionChangeOf(definition, run)
+  if (change !== null) ctx.emit('versionChanged', { at: ctx.nowMs, ...change })
   for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
   if (wasFinished || !isFinished(run.status)) return
   const { length } = divideUnreadSignals(run).left
@@ -83,30 +82,4 @@ function isRoundOver(run: FunctionRun): boolean {
   const isActive = run.stop === undefined && !isFinished(run.status)
   if (ending?.type !== 'continued' || phase.name !== 'closed' || !isActive) return false
   return remainingSteps(run) <= indexOf(run).total('outlivingRound')
-}
-
-/**
- * A new round uses the newest version of the function that this host has. If a deploy has turned the workflow into a
- * graph, the round keeps the old version.
- */
-export function codeForNextRound(hosted: EntityDefinition, run: RunState): { version: number; target: string } {
-  // A workflow function is defined as a durable task. Any other definition is a graph.
-  if (isTask(hosted) && hosted.isDurable) return { version: hosted.workflowVersion!, target: hosted.id }
-  return { version: run.version, target: functionNodeOf(run).spec.target }
-}
-
-/**
- * Whether a round has failed to take its first turn, and this host has another version for it. The run may have continued
- * into a version that rejects its input or has a bug, and would otherwise need that version even after a rollback.
- *
- * A first round follows only a rollback, and is then like a run that was started after it. A child stays, because its
- * parent has chosen its version.
- */
-export function mustChangeVersion(hosted: EntityDefinition, run: FunctionRun): boolean {
-  const { round, entries, phase, job } = run.function
-  if (entries > 0 || job !== undefined || phase.name !== 'active' || isFinished(run.status)) return false
-  const { failures, hasNoWorker } = functionNodeOf(run)
-  if (failures === 0 && !hasNoWorker) return false
-  const { version } = codeForNextRound(hosted, run)
-  return round > 0 ? version !== run.version : version < run.version && run.parent === undefined
 }

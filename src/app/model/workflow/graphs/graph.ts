@@ -55,6 +55,8 @@ export interface NodeSpec {
   readonly onTimeout?: 'skip' | 'fail'
   /** The wait takes only a signal that is sent with this `question`. */
   readonly question?: string
+  /** The signal of a graph is taken as it is sent, and so needs no host with the run's version. */
+  readonly hasNoSchema?: true
   /** The handler takes updates, and not signals. */
   readonly isUpdate?: true
   /** The step belongs to `ctx.nonCancellable`, and goes on while its function cleans up after a cancellation. */

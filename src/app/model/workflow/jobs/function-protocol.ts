@@ -10,10 +10,11 @@
  * is, whenever the function continues as new.
  */
 
-import type { ValueOrigin } from '../api/types.js'
+import type { JournalOutcome } from '../api/types.js'
 import type { TurnActions } from '../reducers/turn-actions.js'
 import type { StoredOutcome } from '../rows/journal.js'
 import type { StepKeys } from '../state/causes.js'
+import type { Address } from '../state/run.js'
 import type { JobId, JobOutcome } from './jobs.js'
 
 /** The arguments of a function's job. They may come from a state that is not committed yet. */
@@ -24,12 +25,11 @@ export interface FunctionStart {
    */
   readonly claimId: string
   readonly input: unknown
-  readonly inputOrigin: ValueOrigin
+  readonly inputVersion?: number
   /** The next round would use a higher version of the function. */
   readonly hasNewerVersion: boolean
   readonly listeners: readonly Listener[]
-  /** The addresses of the signals in the inbox. */
-  readonly queued: readonly string[]
+  readonly inbox: readonly InboxSignal[]
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly round: number
@@ -41,6 +41,27 @@ export interface FunctionStart {
   readonly ready: readonly ReadyOutcome[]
   /** The run was cancelled or has failed, and the function is only running its `catch` and `finally` blocks. */
   readonly isUnwinding: boolean
+}
+
+/** The arguments of a replay that checks a run against changed code. */
+export interface ReplayStart extends FunctionStart {
+  readonly stored: StoredValues
+}
+
+/** What schemas have parsed for a run, apart from its journal. */
+export interface StoredValues {
+  /** The input with which the run was started, unless the run has changed its version since. */
+  readonly sentInput?: readonly [unknown]
+  readonly queued: readonly (Address & Pick<JournalOutcome, 'value' | 'origin'>)[]
+}
+
+/** A queued signal, which a turn needs if it sets a handler. */
+export interface InboxSignal extends Pick<JournalOutcome, 'value' | 'bytes' | 'origin'> {
+  readonly name: string
+  /** A result of `addressKey`. */
+  readonly address: string
+  /** Set if the signal is the outcome of this step. */
+  readonly node?: number
 }
 
 /** An open step that waits for the next message of a handler. `key` comes from `listenerKeyOf`. */
@@ -76,8 +97,7 @@ export interface FunctionWork {
   readonly isUnwinding: boolean
   readonly attempts: readonly InlineAttempt[]
   readonly listeners: readonly Listener[]
-  /** The addresses of the signals in the inbox. */
-  readonly queued: readonly string[]
+  readonly inbox: readonly InboxSignal[]
   /** The run is stopping its steps, and records no further turns. */
   readonly isStopping: boolean
 }

@@ -11,8 +11,10 @@
  * The reply has the job's next work (function-work.ts).
  */
 
+import { HandlerContext } from '../../entity/context.js'
 import { decode } from '../../entity/values.js'
 import { withEffects } from '../effects/effects.js'
+import { heldBackWarning } from '../effects/version-changes.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { indexOf } from '../state/node-index.js'
 import { asFunctionRun, type FunctionRun, isFunctionRun, type RunState } from '../state/run.js'
@@ -66,6 +68,8 @@ export function recordFunctionReport(ctx: RunContext, report: FunctionReport): s
   const run = asFunctionRun(requireRun(ctx))
   ctx.emit('jobReported', { host, serial, sequence })
   recordReplayByJob(ctx, run, report)
+  const warning = sequence === 1 && heldBackWarning(HandlerContext.senderOf(ctx).definition, run)
+  if (warning && !run.function.warnings.includes(warning)) ctx.emit('warned', { at: ctx.nowMs, error: warning })
   const isSuperseded = false
   const completed = recordResults(ctx, report.results, isSuperseded)
   const refusal = withEffects(ctx, () => recordTurns(ctx, run, report, completed))

@@ -9,15 +9,19 @@
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'
-import { isEqualValue } from '../../entity/equality.js'
 import { encode } from '../../entity/values.js'
-import type { ValueOrigin } from '../api/types.js'
-import { codeForNextRound } from '../effects/function-effects.js'
 import { unreportedStarts } from '../effects/permits.js'
 import { cachedRowOf } from '../effects/results.js'
-import { deliverableSteps, listenerKeyOf, queuedAddressesOf, signalFor } from '../reducers/inbox.js'
+import { codeForNextRound } from '../effects/version-changes.js'
+import {
+  acknowledgedSignalsOf,
+  addressKey,
+  addressOfWait,
+  deliverableSteps,
+  listenerKeyOf,
+  signalFor,
+} from '../reducers/inbox.js'
 import type { StoredOutcome } from '../rows/journal.js'
-import { isLargeValue } from '../rows/large-values.js'
 import { roundCauseOf, stepKeysOf } from '../state/causes.js'
 import type { NodeState, WorkerNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
@@ -25,13 +29,16 @@ import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type
 import { isActionNode, isSettled } from '../state/status.js'
 import { outcomeOf } from '../steps/compensation.js'
 import { stepErrorOf } from '../steps/errors.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
 import type {
   FunctionReply,
   FunctionReport,
   FunctionStart,
+  InboxSignal,
   InlineAttempt,
   Listener,
   ReadyOutcome,
+  StoredValues,
 } from './function-protocol.js'
 import { isCurrentJob } from './jobs.js'
 
@@ -40,7 +47,7 @@ export const TURNS_PER_REPORT_MAX = 200
 
 /** Returns the arguments of a new job. `claimId` identifies this host's period of ownership of the run's shard. */
 export function functionStartOf(run: FunctionRun, claimId: string, hosted: EntityDefinition): FunctionStart {
-  const { round, entries, unwinding } = run.function
+  const { round, entries, unwinding, inputVersion } = run.function
   const ready = readyOutcomes(run)
   // The job has to read a spilled value from its row, and that row may not be committed yet. So the list stops before
   // the first such outcome. The job gets the rest in the reply to its first report.
@@ -48,11 +55,11 @@ export function functionStartOf(run: FunctionRun, claimId: string, hosted: Entit
   return {
     claimId,
     input: roundInputOf(run),
-    inputOrigin: inputOriginOf(run),
+    ...(inputVersion !== undefined && { inputVersion }),
     // A round does some work before it is told to continue as new, or else hosts of two versions could make it spin.
     hasNewerVersion: entries > 0 && codeForNextRound(hosted, run).version > run.version,
     listeners: listenersOf(run),
-    queued: queuedAddressesOf(run),
+    inbox: inboxOf(run),
     failsOnUncaught: run.onFailure === 'fail',
     round,
     cause: roundCauseOf(run),
@@ -71,14 +78,24 @@ export function roundInputOf(run: RunState): unknown {
   return values.length === 0 ? run.input : values[0]
 }
 
-export function inputOriginOf(run: FunctionRun): ValueOrigin {
-  const { round, isInputUntransformed } = run.function
-  const at = functionNodeOf(run).asked?.at ?? run.startedAt
-  if (round === 0) return isEqualValue(run.input, roundInputOf(run)) ? { at } : { at, sent: [run.input] }
-  const times = { at, firstAt: run.startedAt }
-  if (isInputUntransformed) return times
-  // The large values of the first round have been deleted.
-  return isLargeValue(run.input) ? { ...times, isParsed: true } : { ...times, isParsed: true, example: [run.input] }
+export function storedValuesOf({ input, function: { inputVersion, signals } }: FunctionRun): StoredValues {
+  return { queued: signals, ...(inputVersion === undefined && { sentInput: [input] }) }
+}
+
+/** Returns the signals for the next turns, or none if those turns cannot set a new handler for any of them. */
+function inboxOf(run: FunctionRun): InboxSignal[] {
+  const { signals, phase, ready } = run.function
+  const hasNextTurn = ready.length > 0 || needsFirstTurn(run.function)
+  if (signals.length === 0 || phase.name !== 'active' || !hasNextTurn) return []
+  const index = indexOf(run)
+  const receivers = new Map(index.members('matched').map((node) => [signalFor(run, node), node.number]))
+  const inbox = acknowledgedSignalsOf(run).map((signal) => {
+    const { name, value, bytes, origin } = signal
+    const node = receivers.get(signal)
+    return { name, address: addressKey(signal), value, bytes, ...(origin && { origin }), ...(node && { node }) }
+  })
+  const handled = new Set(index.members('listeners').map(({ spec }) => addressOfWait(spec)))
+  return inbox.every(({ address }) => handled.has(address)) ? [] : inbox
 }
 
 function listenersOf(run: FunctionRun): Listener[] {
@@ -101,7 +118,7 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
       .map((node) => attemptOf(run, node)),
     listeners: listenersOf(run),
     isUnwinding: unwinding !== undefined,
-    queued: queuedAddressesOf(run),
+    inbox: inboxOf(run),
     isStopping: run.stop !== undefined,
   }
   return { entries, work, ...(refusal && { refusal }) }

@@ -11,11 +11,10 @@ import type { TaskFailure } from '../api/types.js'
 import { withEffects } from '../effects/effects.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import type { ReplayedEvent } from '../reducers/function-reducers.js'
-import { hiddenHandlerProblem } from '../reducers/inbox.js'
 import type { PublishedValue } from '../reducers/turn-actions.js'
 import { FUNCTION_NODE } from '../state/node.js'
 import { type FunctionRun, functionNodeOf, isFinished, isFunctionRun, type RunState } from '../state/run.js'
-import { needsFirstTurn, WARNINGS_MAX } from '../steps/function-steps.js'
+import { needsFirstTurn, shortenWarning, WARNINGS_MAX } from '../steps/function-steps.js'
 import type { FunctionReport } from './function-protocol.js'
 import { limitExceededBy } from './turn-limits.js'
 import { isPublished } from './turns.js'
@@ -25,8 +24,8 @@ export type ReplayResult =
   | {
       readonly type: 'replayed'
       readonly oldPatches: readonly string[]
-      /** The addresses of the handlers that the run would have without its old patches. */
-      readonly hiddenHandlers: readonly string[]
+      /** What may be wrong all the same, such as a value that lacks a new default. */
+      readonly suspicions: readonly string[]
       readonly published: readonly PublishedValue[]
       /** The code has a handler for which the run does not listen. */
       readonly hasNewHandler: boolean
@@ -84,19 +83,17 @@ function changesFor(run: FunctionRun, result: ReplayResult, { isCurrent }: { isC
   const { oldPatches } = result
   // Later turns do not change which patches the earlier ones have missed, so this holds even if the run has moved on.
   const patchChanges = isEqualValue(oldPatches, run.function.oldPatches ?? []) ? [] : [replayed({ oldPatches })]
-  patchChanges.push(...hiding(run, result.hiddenHandlers))
+  patchChanges.push(...warning(run, result.suspicions))
   if (!isCurrent) return patchChanges
   return [...patchChanges, ...republishing(run, result.published), ...healing(run), ...waking(run, result)]
 }
 
-/** The run refuses the messages of hidden handlers from now on. The warning also covers those that it has accepted. */
-function hiding(run: FunctionRun, hiddenHandlers: readonly string[]): Change[] {
-  if (isEqualValue(hiddenHandlers, run.function.hiddenHandlers ?? [])) return []
-  const warnings = hiddenHandlers.slice(0, WARNINGS_MAX).map(hiddenHandlerProblem)
-  const warning = (error: string): Change => {
-    return (ctx) => ctx.emit('warned', { at: ctx.nowMs, error })
-  }
-  return [replayed({ hiddenHandlers }), ...warnings.map(warning)]
+function warning(run: FunctionRun, suspicions: readonly string[]): Change[] {
+  return suspicions
+    .slice(0, WARNINGS_MAX)
+    .map(shortenWarning)
+    .filter((error) => !run.function.warnings.includes(error))
+    .map((error) => (ctx) => ctx.emit('warned', { at: ctx.nowMs, error }))
 }
 
 /** A signal that has been waiting for a handler gets it now, and not only when the run next wakes. */

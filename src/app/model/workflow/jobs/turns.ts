@@ -12,10 +12,10 @@ import { encode } from '../../entity/values.js'
 import type { GraphNode, JournalTurn } from '../api/types.js'
 import { journalOf } from '../effects/results.js'
 import type { RunContext } from '../reducers/context.js'
-import { mustOfferSignals } from '../reducers/inbox.js'
+import { mustOfferSignals, queuedAddressesOf } from '../reducers/inbox.js'
 import type { PublishedValue, TurnActions, UpdateAnswer } from '../reducers/turn-actions.js'
 import { REMEMBERED_KEYS_MAX, type TurnEvent } from '../reducers/turn-reducer.js'
-import { type JournalEntry, journalKeys, type PlainStep, type StoredTurn } from '../rows/journal.js'
+import { type JournalEntry, journalKeys, messageNameOf, type PlainStep, type StoredTurn } from '../rows/journal.js'
 import type { NodeState } from '../state/node.js'
 import { permitBytesOf } from '../state/permit-state.js'
 import { type FunctionRun, mayHaveOutput, nodeAt } from '../state/run.js'
@@ -41,7 +41,7 @@ export function recordTurns(
   let refusal: string | undefined
   for (const turn of report.turns) {
     const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
-    if (!isOpen || !hasRecordedOutcome(run, turn, completed)) break
+    if (!isOpen || !hasRecordedOutcome(run, turn, completed) || hasMissedSignals(run, turn)) break
     const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
     if (delivered !== undefined && endsRun(turn) && mustOfferSignals(run, delivered)) {
       ctx.emit('signalsOffered', { at: ctx.nowMs, node: delivered.number })
@@ -74,7 +74,7 @@ export function appendEntries(ctx: RunContext, run: FunctionRun, entries: readon
  */
 export function journalTurnOf(
   at: number,
-  { steps, patches, cancels, closes, rejects, ending }: TurnActions,
+  { steps, signals, patches, cancels, closes, rejects, ending }: TurnActions,
 ): Omit<JournalTurn, 'outcome'> {
   return {
     at,
@@ -87,6 +87,7 @@ export function journalTurnOf(
       ...(spec.isTransaction && { isTransaction: true }),
       ...(spec.compensates !== undefined && { compensates: steps[spec.compensates]!.name }),
     })),
+    ...(signals && { signals }),
     ...(patches.length > 0 && { patches }),
     ...(cancels && { cancels }),
     ...(closes && { closes: closes.map(({ name }) => name) }),
@@ -107,6 +108,11 @@ function hasRecordedOutcome(run: FunctionRun, turn: TurnReport, completed: Reado
   if (isListenerUpdate) return run.function.phase.name !== 'closed'
   if (node === undefined) return needsFirstTurn(run.function)
   return run.nodes[node]?.delivery === 'ready' && (!isEarly || completed.has(node))
+}
+
+/** An early turn cannot see the inbox. If it has set the handler of a queued signal, the job must take it again. */
+function hasMissedSignals(run: FunctionRun, { isEarly, newHandlers = [] }: TurnReport): boolean {
+  return isEarly === true && newHandlers.some((address) => queuedAddressesOf(run).includes(address))
 }
 
 /** A function that continues as new keeps its inbox. */
@@ -136,7 +142,7 @@ function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAns
     ...(turn.closedUpdates && { closedUpdates: turn.closedUpdates }),
     ...(warnings && { warnings }),
     ...(ending && { ending }),
-    ...(turn.ignoresLateSignals && { ignoresLateSignals: true }),
+    ...(turn.signals && { taken: turn.signals.map(({ step }) => messageNameOf(step)) }),
     ...(isCleaningUp && { isCleaningUp }),
     ...(isListenerUpdate && { isListenerUpdate }),
   }

@@ -26,6 +26,7 @@ import {
   type SignalKey,
 } from '../state/run.js'
 import { setStatus, touch } from '../state/status.js'
+import { startAction } from '../steps/action.js'
 import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { giveUpCleanup } from './advance-function.js'
@@ -42,13 +43,16 @@ export interface ContinuedEvent {
   readonly version: number
   /** The id of the task that runs this version. */
   readonly target: string
+  /** See `FunctionState.inputVersion`. */
+  readonly inputVersion?: number
+  /** For a first round, the run's input as this version has parsed it. */
+  readonly inputs?: NodeSpec['inputs']
 }
 
 /** What a replay has found out. A field is missing if it has not changed. */
 export interface ReplayedEvent {
   readonly hasDiverged?: boolean
   readonly oldPatches?: readonly string[]
-  readonly hiddenHandlers?: readonly string[]
   readonly published?: readonly PublishedValue[]
 }
 
@@ -68,11 +72,10 @@ export const functionReducers = {
     advance(run, at)
   }),
   replayed: reducer(({ function: state }, event: ReplayedEvent) => {
-    const { hasDiverged, oldPatches, hiddenHandlers, published = [] } = event
+    const { hasDiverged, oldPatches, published = [] } = event
     if (hasDiverged === true) state.hasDiverged = true
     if (hasDiverged === false) delete state.hasDiverged
     if (oldPatches !== undefined) state.oldPatches = oldPatches
-    if (hiddenHandlers !== undefined) state.hiddenHandlers = hiddenHandlers
     for (const value of published) publish(state, value)
   }),
   /** The function has taken a turn. */
@@ -139,6 +142,11 @@ export const functionReducers = {
     run.function.mustCheckHandlers = true
     advance(run, at)
   }),
+  /** A sender waits for a worker with the run's version. A queued job makes a runner start the release that has it. */
+  workerRequested: reducer((run, { at }: { at: number }) => {
+    startAction(run, functionNodeOf(run), at)
+    advance(run, at)
+  }),
   /** A round that has not taken its first turn starts over under another version. */
   versionChanged: reducer(versionChanged),
 }
@@ -170,7 +178,7 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'n
  * Starts the next round. Step numbers do not start over. Otherwise a late report about step 3 of the last round would
  * be taken for one about the new step 3.
  */
-function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
+function continued(run: FunctionRun, { at, version, target, inputVersion }: ContinuedEvent): void {
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE
   const functionNode = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
@@ -184,8 +192,7 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   }
   run.nodes = nodes
   run.version = version
-  if (state.ending?.type === 'continued' && state.ending.isUntransformed) state.isInputUntransformed = true
-  else delete state.isInputUntransformed
+  if (inputVersion !== undefined) state.inputVersion = inputVersion
   state.round++
   state.entries = 0
   state.refusals = 0
@@ -194,7 +201,6 @@ function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): v
   state.openUpdates = state.openUpdates.filter(([id]) => state.signals.some(({ update }) => update === id))
   delete state.ending
   delete state.oldPatches
-  delete state.hiddenHandlers
   delete state.job
   delete state.offer
   delete state.closedUpdates
@@ -217,12 +223,16 @@ function leaveBehind(run: FunctionRun, node: ChildrenNode): ChildrenNode {
   }
 }
 
-function versionChanged(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
+function versionChanged(run: FunctionRun, { at, version, target, inputVersion, inputs }: ContinuedEvent): void {
   const { spec, jobNumber, asked } = functionNodeOf(run)
-  const functionNode = Object.assign(newFunctionNode({ ...spec, target }, at), { jobNumber, asked })
+  const functionNode = Object.assign(newFunctionNode({ ...spec, target, ...(inputs && { inputs }) }, at), {
+    jobNumber,
+    asked,
+  })
   const leftBehind = functionSteps(run).map((node) => [node.number, { ...node }])
   run.nodes = { [FUNCTION_NODE]: functionNode, ...Object.fromEntries(leftBehind) }
   run.version = version
+  if (inputVersion !== undefined) run.function.inputVersion = inputVersion
   delete run.function.hasDiverged
   advance(run, at)
 }

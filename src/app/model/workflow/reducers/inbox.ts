@@ -10,6 +10,7 @@
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
+import { assert } from '../../../../common/base/assert.js'
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { NODES_MAX, type NodeSpec } from '../graphs/graph.js'
 import type { NodeState, WaitNode } from '../state/node.js'
@@ -192,6 +193,13 @@ export function signalFor(run: FunctionRun, node: NodeState): QueuedSignal | und
   return run.function.signals.find((signal) => addressKey(signal) === address)
 }
 
+export function removeOldestSignal({ function: { signals } }: FunctionRun, name: string): void {
+  const address = addressKey({ name })
+  const position = signals.findIndex((signal) => addressKey(signal) === address)
+  assert(position >= 0, 'a signal stays in the inbox until a turn takes it')
+  signals.splice(position, 1)
+}
+
 export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'inputs'>): string {
   return addressKey({ name: target, question, isUpdate })
 }
@@ -223,11 +231,4 @@ export function queuedAddressesOf(run: FunctionRun): string[] {
 export function closedUpdateProblem(name: string): string {
   const problem = `has refused the update ${name} too often, and takes no more of them in this round`
   return `${problem}; its function must return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`
-}
-
-/** Describes a handler that `ctx.patched` keeps from a run. `address` is a result of `addressKey`. */
-export function hiddenHandlerProblem(address: string): string {
-  const [kind, name] = address.split('/')
-  const problem = `the handler of the ${kind} ${name} is behind a patch that is false in this run`
-  return `${problem}; a new handler needs no patch, so set it outside ctx.patched`
 }

@@ -1,15 +1,14 @@
 /**
- * Keeps the signals that a handler takes during what may be the last step of a workflow function (decision 0225).
+ * Warns of a signal that a handler takes during the last steps of a workflow function (decision 0191).
  *
- * Say that a debounce collects items in an array, mails them, and returns. An item that comes during the mail is *late*: its
- * handler runs, but nothing follows. If it came with a start that allows a successor, it goes there, like an unread signal.
- * But if this run may have used it after all, it is only listed, because it must not take effect twice.
+ * Say that a debounce collects items in an array, mails them, and returns. If an item comes during the mail, its handler
+ * runs, but nothing follows. The signal counts as read, although its start would have allowed a new run.
  */
 
 import { isAction } from '../graphs/graph.js'
 import type { NodeState } from '../state/node.js'
 import { isFunctionStep } from '../state/node-groups.js'
-import type { FunctionRun, QueuedSignal } from '../state/run.js'
+import type { FunctionRun } from '../state/run.js'
 import { isActionNode } from '../state/status.js'
 import { functionSteps, warn } from '../steps/function-steps.js'
 import { signalFor } from './inbox.js'
@@ -17,9 +16,8 @@ import type { TurnActions } from './turn-actions.js'
 
 const ADVICE = 'remove the handler before the last steps, so that only the next run gets such a signal'
 
-interface Turn extends Pick<TurnActions, 'ending' | 'ignoresLateSignals'> {
+interface Turn extends Pick<TurnActions, 'ending'> {
   readonly steps?: Readonly<TurnActions['steps']>
-  readonly answered?: readonly string[]
 }
 
 /** Call it for each turn, before the `delivered` step takes its signal. */
@@ -29,39 +27,17 @@ export function trackLateSignals(run: FunctionRun, turn: Turn, delivered?: NodeS
   const asked = steps.filter(({ spec }) => spec.type !== 'handler')
   const signal = delivered?.spec.type === 'handler' ? signalFor(run, delivered) : undefined
   if (signal?.start !== undefined && asked.length === 0 && ending === undefined && awaitsWork(run))
-    state.late = { name: signal.name, signals: [...(state.late?.signals ?? []), signal] }
+    state.late = { name: signal.name }
   if (state.late === undefined) return
 
   const waitsAgain = asked.some(({ spec }) => !isAction(spec))
   const returnsAfterWait = ending?.type === 'returned' && !isActionNode(delivered)
-  if (waitsAgain || returnsAfterWait || ending?.type === 'continued') {
-    delete state.late
-    return
-  }
-  // Further work may use the signals, so passing them on could apply them twice.
-  if (asked.length > 0) state.late.signals = []
-  else if (mayUseSignals(run, turn)) state.late.signals = state.late.signals.map(withoutStart)
-  const { name, signals } = state.late
-  if (ending === undefined || (ending.type === 'failed' && signals.length === 0)) return
-  const fate = fateOf(signals)
-  warn(run, `the signal ${name} went to its handler during the last steps, and ${fate}; ${ADVICE}`)
-}
-
-/** Other steps have copied their arguments, but the body of an inline step can read the function's variables at any time. */
-function mayUseSignals(run: FunctionRun, { ending, ignoresLateSignals, answered }: Turn): boolean {
-  if (answered !== undefined || (ending !== undefined && !ignoresLateSignals)) return true
-  return functionSteps(run).some(({ spec, delivery }) => spec.type === 'step' && delivery !== 'delivered')
-}
-
-/** A signal without its start goes to no successor. */
-function withoutStart({ start: _, ...signal }: QueuedSignal): QueuedSignal {
-  return signal
-}
-
-function fateOf(signals: readonly QueuedSignal[]): string {
-  if (signals.length === 0) return 'may have had no effect'
-  if (signals.every(({ start }) => start !== undefined)) return 'also counts as unread'
-  return 'is listed as unread but not passed on, because this run may have used it'
+  if (waitsAgain || returnsAfterWait || ending?.type === 'continued') delete state.late
+  else if (ending !== undefined)
+    warn(
+      run,
+      `the signal ${state.late.name} went to its handler during the last steps, and may have had no effect; ${ADVICE}`,
+    )
 }
 
 /** Whether a step that does work is open, and the function waits for no condition or signal beside it. */

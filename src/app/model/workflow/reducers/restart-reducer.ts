@@ -96,7 +96,6 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   if (keepsFirstTurn) state.mustCheckHandlers = true
   else if (redeliveries.length === 0) state.startsOver = true
   if (state.startsOver) delete state.oldPatches
-  if (state.startsOver) delete state.hiddenHandlers
   if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending
   state.phase = { name: 'active' }

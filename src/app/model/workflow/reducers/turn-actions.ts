@@ -7,6 +7,7 @@
  * the branches that lose.
  */
 
+import type { JournalOutcome } from '../api/types.js'
 import type { NodeSpec } from '../graphs/graph.js'
 import type { SizedValue } from '../state/node.js'
 import type { Ending } from '../state/run.js'
@@ -62,8 +63,12 @@ export interface UpdateAnswer {
 /** What the function has done in one turn. */
 export interface TurnActions {
   readonly steps: NewStep[]
-  /** The names for which `ctx.patched` first returned true in this turn. */
+  /** The marks of the decisions that a replay must follow. */
   readonly patches: string[]
+  /** The addresses of the signals for which the turn has set a handler, and which had none before. */
+  newHandlers?: string[]
+  /** The queued signals that those handlers have taken. */
+  signals?: JournalOutcome[]
   /** The steps that have lost a race. The function still receives their outcomes. */
   cancels?: string[]
   lost?: LostStep[]
@@ -76,8 +81,6 @@ export interface TurnActions {
   published?: PublishedValue[]
   warnings?: string[]
   ending?: Ending
-  /** A replay ends in the same way without the signals that handlers have taken during the last step. */
-  ignoresLateSignals?: true
   /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
   isCleaningUp?: true
   /** The turn has delivered nothing and run no code. It only opens and closes the steps that listen for handlers. */

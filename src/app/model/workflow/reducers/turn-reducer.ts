@@ -15,7 +15,7 @@ import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
-import { closedUpdateProblem, reorderWaits, signalFor } from './inbox.js'
+import { closedUpdateProblem, removeOldestSignal, reorderWaits, signalFor } from './inbox.js'
 import { trackLateSignals } from './late-signals.js'
 import { markLostSteps } from './race-losers.js'
 import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
@@ -42,7 +42,6 @@ export interface TurnEvent
     | 'published'
     | 'warnings'
     | 'ending'
-    | 'ignoresLateSignals'
     | 'isCleaningUp'
     | 'isListenerUpdate'
   > {
@@ -50,6 +49,8 @@ export interface TurnEvent
   /** The step whose outcome was delivered. */
   readonly node?: number
   readonly steps?: readonly NewStep[]
+  /** The names of the queued signals that new handlers have taken. */
+  readonly taken?: readonly string[]
   /** The ids of the updates that the turn has answered. */
   readonly answered?: readonly string[]
 }
@@ -61,6 +62,7 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   trackLateSignals(run, turn, delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
   if (delivered !== undefined) deliver(run, delivered, { askedForNothing })
+  for (const name of turn.taken ?? []) removeOldestSignal(run, name)
   addSteps(run, steps, { at, after: delivered?.name ?? null })
   if (turn.lost !== undefined) markLostSteps(run, turn.lost)
   for (const name of turn.cancels ?? []) {

@@ -90,6 +90,11 @@ export function parseJournalKey(key: ScannedKey): JournalKey {
   return { id, startedAt, round, kind, index }
 }
 
+/** Returns the name of the signal or update that a step takes, such as `add` for `add#2`. */
+export function messageNameOf(step: string): string {
+  return step.split('#')[0]!
+}
+
 export function isWithdrawal(entry: JournalEntry): entry is Withdrawal {
   return 'withdraws' in entry
 }

@@ -5,8 +5,8 @@ import type { EntityKey } from '../../entity/rows.js'
 import { entityName } from '../../entity/rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
-export const RUN_FORMAT = 6
-/** The format of 0.4.0. Format 6 only adds to it, so such a run loads as it is, and its next commit raises its format. */
+export const RUN_FORMAT = 7
+/** The format of 0.4.0. Later ones only add to it, so such a run loads as it is, and its next commit raises its format. */
 export const RUN_FORMAT_MIN = 5
 
 export function isReadableFormat(format: number): boolean {

@@ -17,7 +17,7 @@
  */
 
 import type { Priority } from '../../limit/types.js'
-import type { CancelReason, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../api/types.js'
+import type { CancelReason, JournalOutcome, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../api/types.js'
 import { hasChildren, isAction, type NodeSpec } from '../graphs/graph.js'
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, StuckReport } from './child-protocol.js'
@@ -180,7 +180,7 @@ export interface WaitNode extends BaseNode {
   /** How often a restart input has been set. */
   restarts?: number
   /** Set once a graph's signal was sent, except by Holdfast 0.4. */
-  sent?: { readonly start?: JoinedStart }
+  sent?: { readonly start?: JoinedStart } & Pick<JournalOutcome, 'origin'>
 }
 
 /**

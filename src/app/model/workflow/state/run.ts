@@ -25,7 +25,7 @@ import { assert } from '../../../../common/base/assert.js'
 import type { UseCounts } from '../../entity/rows.js'
 import type { Grant, LimitSpec, Position } from '../../limit/protocol.js'
 import type { Priority } from '../../limit/types.js'
-import type { DiscardedSignals, Labels, RunStatus, StepError, ValueOrigin } from '../api/types.js'
+import type { DiscardedSignals, JournalOutcome, Labels, RunStatus, StepError } from '../api/types.js'
 import { isEdge, type NodeInput } from '../graphs/graph.js'
 import type { Versions } from '../graphs/versions.js'
 import type { ValueKey } from '../rows/large-values.js'
@@ -73,15 +73,9 @@ export interface Permit {
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
-/**
- * How a function has ended: with its result, with the input of its next round, or with a deliberate error. That input
- * `isUntransformed` if the function's schema leaves it as it is. A later schema can then parse it like a caller's.
- */
+/** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
 export type Ending = SizedValue &
-  (
-    | { readonly type: 'returned' | 'continued'; readonly isUntransformed?: true }
-    | { readonly type: 'failed'; readonly error: StepError }
-  )
+  ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
 
 /**
  * Identifies a job of a workflow function on the worker that has accepted it. `serial` tells the jobs on that host
@@ -114,7 +108,7 @@ export interface Address {
 }
 
 /** A signal or an update in the inbox. */
-export interface QueuedSignal extends SizedValue, Address {
+export interface QueuedSignal extends SizedValue, Address, Pick<JournalOutcome, 'origin'> {
   readonly at: number
   /**
    * The signal was sent without data. `value` does not show that reliably, because it can then be null or undefined.
@@ -125,8 +119,6 @@ export interface QueuedSignal extends SizedValue, Address {
   readonly start?: JoinedStart
   /** The signal was sent to an earlier run with this id, which has ended without reading it. */
   readonly isInherited?: true
-  /** Missing if Holdfast 0.4 has queued the signal. */
-  readonly origin?: ValueOrigin
 }
 
 /** A value of `ctx.publish`. Its `version` is unique within the run. */
@@ -147,10 +139,8 @@ export interface FunctionState {
   hasDiverged?: true
   /** The names for which `ctx.patched` has returned false in this round, as of the last check of the open runs. */
   oldPatches?: readonly string[]
-  /** The addresses of the handlers that those patches keep from the run, which refuses their messages. */
-  hiddenHandlers?: readonly string[]
-  /** The input of this round, which comes from `continueAsNew`, `isUntransformed`. See `Ending`. */
-  isInputUntransformed?: true
+  /** The version that has produced the input of this round. It is missing until the run changes its version. */
+  inputVersion?: number
   /** The function needs a job even without other work, because its code may have a handler that the run does not know. */
   mustCheckHandlers?: true
   /** Step numbers are never reused. */
@@ -181,11 +171,8 @@ export interface FunctionState {
   signalKeys?: SignalKey[]
   /** How many signals the run has inherited from its predecessor. */
   inheritedCount?: number
-  /**
-   * Set if a handler has taken the signal of a start during a step, and the function has not waited again. `signals` are
-   * those after which it has asked for no step at all. They count as unread if the run ends like this.
-   */
-  late?: { readonly name: string; signals: readonly QueuedSignal[] }
+  /** Set if a handler has taken the signal of a start during a step, and the function has not waited again. */
+  late?: { readonly name: string }
   /**
    * The function would have ended on the outcome of `node`, so the signals that had come by `until` are delivered before
    * any outcome. `count` says how often that outcome has been put off.
@@ -304,6 +291,11 @@ export interface Predecessor {
   readonly inputs: UseCounts
   /** The signals that this run and earlier ones have discarded. The start of the next run moves them there. */
   readonly discarded?: DiscardedSignals
+}
+
+/** Returns the data of a signal or an update as it was before its schema parsed it. */
+export function sentDataOf({ value, origin }: Pick<JournalOutcome, 'value' | 'origin'>): unknown {
+  return origin?.sent === undefined ? value : origin.sent[0]
 }
 
 /** Returns a run's nodes in the order of their numbers. */

@@ -26,10 +26,8 @@ export interface SignalWithStart extends QueuedSignal {
 
 /** Returns the signals that the run has not read, oldest first. An open graph has none, because its steps show them. */
 export function unreadSignalsOf(run: RunState): readonly QueuedSignal[] {
-  const hasEnded = isFinished(run.status)
-  if (run.function === undefined) return hasEnded ? unusedSignalsOfGraph(run) : []
-  const { late, signals } = run.function
-  return hasEnded ? [...(late?.signals ?? []), ...signals] : signals
+  if (run.function !== undefined) return run.function.signals
+  return isFinished(run.status) ? unusedSignalsOfGraph(run) : []
 }
 
 function unusedSignalsOfGraph(run: RunState): QueuedSignal[] {

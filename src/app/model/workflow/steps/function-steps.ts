@@ -152,7 +152,11 @@ export function unhandledFailure(step: string, message: string): string {
 
 /** Notes something that the run's author must know, in the run, its history and the log. */
 export function warn({ function: { newWarnings } }: FunctionRun, message: string): void {
-  if (newWarnings.length < WARNINGS_MAX) newWarnings.push(message.slice(0, WARNING_LENGTH_MAX).toWellFormed())
+  if (newWarnings.length < WARNINGS_MAX) newWarnings.push(shortenWarning(message))
+}
+
+export function shortenWarning(message: string): string {
+  return message.slice(0, WARNING_LENGTH_MAX).toWellFormed()
 }
 
 /**

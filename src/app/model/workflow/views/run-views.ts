@@ -242,6 +242,7 @@ const BOOKKEEPING_EVENTS = [
   'jobReported',
   'jobEnded',
   'handlerAdded',
+  'workerRequested',
   'replayed',
   'spilled',
   'failureSpilled',

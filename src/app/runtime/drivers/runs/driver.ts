@@ -51,6 +51,7 @@ import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { type CauseSeed, stepKeysOf } from '../../../model/workflow/state/causes.js'
 import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
 import { indexOf } from '../../../model/workflow/state/node-index.js'
+import type { EarlierParses } from '../../../model/workflow/state/parsing.js'
 import {
   asFunctionRun,
   type FunctionRun,
@@ -91,6 +92,7 @@ import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
 import { isDeliveredWhilePaused } from './paused-delivery.js'
 import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
+import { RemoteSchemas } from './remote-schemas.js'
 import { ReplayChecker } from './replay-checker.js'
 import { startRetention } from './retention.js'
 import { logIfNewlyStuck } from './stuck-log.js'
@@ -132,6 +134,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   readonly #transactions: TransactionResolver
   readonly #deadlocks: DeadlockDetector
   readonly #replays: ReplayChecker
+  readonly #schemas: RemoteSchemas
   /** The outstanding tasks, by run id and by the number of their workflow step. */
   readonly #tasksByRun = new Map<string, Map<number, QueuedTask>>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -148,6 +151,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#values = new ShardValues(shard, dispatcher.values)
     this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
     this.#deadlocks = new DeadlockDetector(shard)
+    this.#schemas = new RemoteSchemas(shard, () => dispatcher.findWorkers())
     this.#replays = new ReplayChecker(shard, {
       findWorkers: () => dispatcher.findWorkers(),
       jobOf: (id, run) =>
@@ -274,18 +278,24 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))
   }
 
-  /** Returns a retryable failure if a call comes too early: before its run has started, or while the run is ending. */
+  /** Returns a retryable failure while the call's run has not started, is ending, or lacks a host for its schemas. */
   deferralOf(machine: EntityMachine, call: Call): Failure | null {
     const nowMs = this.#shard.nowMs()
-    return earlyCallFailure(machine, call, nowMs) ?? endingRunFailure(machine, call, nowMs)
+    return (
+      earlyCallFailure(machine, call, nowMs) ??
+      endingRunFailure(machine, call, nowMs) ??
+      this.#schemas.maybeDefer(machine, call)
+    )
   }
 
   /**
-   * Returns true if the calls must wait, and then calls `resume` later. They wait while a large input is loaded, or
-   * while values are moved out of the run to make room.
+   * Returns true if the calls must wait, and then calls `resume` later. They wait while a large input is loaded, while
+   * values are moved out of the run to make room, or while a worker parses a signal.
    */
   maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
-    return this.#values.maybeHold(activation, calls, resume)
+    return (
+      this.#schemas.maybeHold(runOf(activation), calls, resume) || this.#values.maybeHold(activation, calls, resume)
+    )
   }
 
   /**
@@ -296,9 +306,14 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return unexpectedRunOutcome({ id: machine.key.id, expectedRun }, (machine.state as RunEntityState).run)
   }
 
-  /** Returns the seed for idempotency keys, in case this call starts a run. */
-  dataForCall(activation: Activation): CauseSeed {
-    return { salt: workflowOf(this.#shard.definition).salt, erasedRuns: erasedIdsFor(activation) }
+  /** Returns the seed for idempotency keys, in case this call starts a run, and what is known of its message. */
+  dataForCall(activation: Activation, call: Call): CauseSeed & EarlierParses {
+    return {
+      salt: workflowOf(this.#shard.definition).salt,
+      erasedRuns: erasedIdsFor(activation),
+      checkedHash: call.checkedHash,
+      parsedByWorker: this.#schemas.outcomeFor(runOf(activation), call),
+    }
   }
 
   /**

@@ -8,9 +8,11 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { type BlockedJob, hash, keys, type ReplayCheckProgress, type RowKey } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
-import { mustChangeVersion } from '../../../model/workflow/effects/function-effects.js'
+import { versionChangeOf } from '../../../model/workflow/effects/version-changes.js'
+import type { FunctionStart, ReplayStart } from '../../../model/workflow/jobs/function-protocol.js'
+import { storedValuesOf } from '../../../model/workflow/jobs/function-work.js'
 import { isNews, isReplayable, type ReplayResult, recordReplay } from '../../../model/workflow/jobs/replay-results.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
@@ -140,8 +142,10 @@ export class ReplayChecker {
     const turns = run?.function?.entries ?? 0
     await this.#sleep(shard.host.buildPacer.reserve(LOADS.perRun + LOADS.perTurn * turns))
     if (!isReplayable(run)) return
-    if (mustChangeVersion(shard.definition, run)) return this.#changeVersion(id)
-    const result = await this.#replay(this.#deps.jobOf(id, run), fleet)
+    if (versionChangeOf(shard.definition, run) !== null) return this.#changeVersion(id)
+    const job = this.#deps.jobOf(id, run)
+    const start: ReplayStart = { ...decode<FunctionStart>(job.args), inbox: [], stored: storedValuesOf(run) }
+    const result = await this.#replay({ ...job, args: encode(start) }, fleet)
     if (result === null || !isNews(run, result)) return
     const activation = await shard.load(id)
     if (this.#hasChanged(fleet)) return

@@ -189,7 +189,7 @@ function runCall(
   const tracedCall = withTraceparent(call, span?.traceparent)
 
   machine.incarnations.purged = purgedLogsOf(activation)
-  machine.driverData = driver?.dataForCall?.(activation)
+  machine.driverData = driver?.dataForCall?.(activation, call)
   const takeStep = () =>
     machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))
   const takeTracedStep = span ? () => span.run(takeStep) : takeStep

@@ -13,10 +13,10 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
-import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
+import type { GraphNode, Journal, JournalOutcome, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
 import { requireFunction } from '../../../model/workflow/commands/restart.js'
 import { planRestart, type RestartPlan } from '../../../model/workflow/commands/restart-plan.js'
-import { inputOriginOf, roundInputOf } from '../../../model/workflow/jobs/function-work.js'
+import { roundInputOf } from '../../../model/workflow/jobs/function-work.js'
 import {
   isTakenBack,
   isWithdrawal,
@@ -29,7 +29,8 @@ import {
   type Withdrawal,
 } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import { asFunctionRun, nodesOf, type RunState } from '../../../model/workflow/state/run.js'
+import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
+import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
 import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 
@@ -53,7 +54,7 @@ export async function journalOfRun(db: Holdfast, key: EntityKey, run: RunState):
 
 /** Reads a journal whose outcomes may hold references to large values. `load` replaces one with its content. */
 export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
-  const { round, entries } = run.function!
+  const { round, entries, inputVersion } = run.function!
   const id = journalIdOf(key, run)
   const valid = validTurns(await readStoredEntries(db, id, { from: 0, to: entries })).map(([, turn]) => turn)
   const turns = ((await withSpilledValues(db, id, valid)) as StoredTurn[]).map(publicTurnOf)
@@ -61,15 +62,13 @@ export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
   const load = async (value: unknown) =>
     isLargeValue(value) ? decode(await storage.load(value, scopeOf(entityName(key), run))) : value
   const input = await load(roundInputOf(run))
-  const origin = inputOriginOf(asFunctionRun(run))
-  const inputOrigin = origin.sent ? { ...origin, sent: [await load(origin.sent[0])] as const } : origin
   const journal: Journal = {
     workflow: key.shard.type,
     id: key.id,
     version: run.version,
     round,
     input,
-    inputOrigin,
+    ...(inputVersion !== undefined && { inputVersion }),
     turns,
   }
   return { journal, load }
@@ -99,7 +98,10 @@ export async function withDeliveredSteps(
   graph: RunGraph,
 ): Promise<RunGraph> {
   const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
-  for (const { outcome, shown } of await readLastTurns(db, key, run)) {
+  // A signal that a new handler has taken from the inbox has no number, and follows the outcome of its turn.
+  const taken: [number, GraphNode][] = []
+  for (const { at, outcome, shown, signals = [] } of await readLastTurns(db, key, run)) {
+    for (const signal of signals) taken.push([outcome?.node ?? FUNCTION_NODE, takenSignalOf(signal, at)])
     if (outcome === undefined) continue
     const inState = run.nodes[outcome.node]
     // The turn describes the step if the state no longer has it, or only points to the turn with `outcomeEntry`.
@@ -110,13 +112,17 @@ export async function withDeliveredSteps(
     const node = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
     steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
   }
-  const nodes = [...steps].sort(([a], [b]) => a - b).map(([, node]) => node)
+  const nodes = [...steps, ...taken.slice(-SHOWN_MAX.steps)].sort(([a], [b]) => a - b).map(([, node]) => node)
   // Old steps may have been left out, so drop the edges that come from them.
   const names = new Set(nodes.map(({ name }) => name))
   return {
     ...graph,
     nodes: nodes.map((node) => ({ ...node, inputs: node.inputs.filter(({ from }) => names.has(from)) })),
   }
+}
+
+function takenSignalOf({ step: name, value }: JournalOutcome, updatedAt: number): GraphNode {
+  return { name, type: 'handler', status: 'triggered', updatedAt, inputs: [], execution: 0, failures: 0, value }
 }
 
 /** Returns the step that a turn describes. A tuple is the short form of an inline step that succeeded at once. */

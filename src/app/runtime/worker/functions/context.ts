@@ -18,7 +18,6 @@ import {
 import { type Deadline, parseDeadline } from '../../../../common/base/deadline.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
-import type { Schema } from '../../../../common/base/schema.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
@@ -37,10 +36,8 @@ import {
   taskDefinitionOf,
 } from '../../../model/workflow/api/task.js'
 import type { RunOptions } from '../../../model/workflow/api/types.js'
-import type { WorkflowDefinition } from '../../../model/workflow/definitions/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
 import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
-import { type CallStack, callStackOf } from './call-stack.js'
 import type { Conditions } from './conditions.js'
 import type { Callbacks, HandlerSpec, Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'
@@ -50,6 +47,8 @@ import type { AskedStep, StepBody, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
 
 const NAME_LENGTH_MAX = 200
+const SUBJECT_EXPECTED =
+  'a string or number for the work that needs one answer, such as a month, an order id or ctx.runId'
 /** An inline step (`ctx.step`) has the options of a task, except the four that are named here. */
 const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
 /** These are the options that `ctx.step` and `ctx.transaction` share. */
@@ -110,9 +109,7 @@ export interface ContextTarget extends StepTarget {
   /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
   indexInTurn(name: string): number
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void
-  /** Makes the results of a step's child runs pass this schema. */
-  expectResults(step: string, schema: Schema): void
-  patched(name: string, placeOf: () => CallStack): boolean
+  patched(name: string, subject: string): boolean
   shouldContinueAsNew(): boolean
   continueAsNew(input: unknown): unknown
 }
@@ -122,16 +119,6 @@ export function createContext(target: ContextTarget): WorkflowContext {
   const builder = stepBuilder(add, 'ctx')
   /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
   const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
-  const children = (workflow: unknown, asked: unknown) => {
-    const { output } = (workflow as WorkflowDefinition).runSchemas
-    if (output !== undefined) target.expectResults((asked as AskedStep).name, output)
-    return asked
-  }
-  const patched = (name: string): boolean =>
-    target.guard(`patched(${quoted(name)})`, () => {
-      expectPatchName(name)
-      return target.patched(name, () => callStackOf(patched))
-    }) ?? false
   const context = {
     runId: target.runId,
     random: () => target.guard('random', () => target.random.number()) ?? refuseValue('random'),
@@ -171,11 +158,10 @@ export function createContext(target: ContextTarget): WorkflowContext {
       }
     },
     child: (workflow: unknown, input: unknown, ...extra: unknown[]) =>
-      step('child', () => children(workflow, builder.child(workflow, input, ...extra))),
+      step('child', () => builder.child(workflow, input, ...extra)),
     map: (workflow: unknown, items: unknown, options?: object) =>
       step('map', () => {
-        if (Array.isArray(items) && items.length <= CHILDREN_MAX)
-          return children(workflow, builder.map(workflow, items, options))
+        if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
         throw invalidArgument('the items', items, `an array of at most ${CHILDREN_MAX} items (nest maps for more)`)
       }),
     sleep: (name: string, duration: Duration | Date) =>
@@ -199,7 +185,12 @@ export function createContext(target: ContextTarget): WorkflowContext {
       }),
     ...messageMethods(target),
     ...scopeMethods(target),
-    patched,
+    patched: (name: string, subject: unknown) =>
+      target.guard(`patched(${quoted(name)})`, () => {
+        expectPatchName(name)
+        if (typeof subject === 'string' || Number.isFinite(subject)) return target.patched(name, String(subject))
+        throw invalidArgument('the subject', subject, SUBJECT_EXPECTED)
+      }) ?? false,
     continueAsNew: (input: unknown, ...extra: unknown[]) =>
       target.guard('continueAsNew', () => {
         expectNoExtraArguments('it', extra, ONE_VALUE)

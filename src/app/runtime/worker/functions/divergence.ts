@@ -68,12 +68,6 @@ function missingResults(step: string): string {
   return `the function has diverged: the map ${step} ran with collect: false, but the code expects its results. ${advice}`
 }
 
-/** Builds the message for a stored value that does not pass the code's schema. */
-export function invalidStoredValue(problem: string): string {
-  const advice = 'Roll back, or let the schema accept the stored value, for example with a constant default'
-  return `the function has diverged: ${problem}. ${advice}`
-}
-
 /** Describes the fault of a replay without the advice for a run that is stuck on it. */
 export function differenceIn({ error }: { readonly error: unknown }): string {
   return (error as Error).message.split(`. ${ADVICE}`)[0]!

@@ -16,12 +16,13 @@
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
-import type { Schema } from '../../../../common/base/schema.js'
 import type { Handler } from '../../../model/entity/definition.js'
-import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import { validate } from '../../../model/entity/schema.js'
+import type { InputMigrations } from '../../../model/workflow/api/input-migrations.js'
 import { expectDeclared, type RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/api/task.js'
-import type { JournalOutcome, JournalTurn, ValueOrigin } from '../../../model/workflow/api/types.js'
+import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
 import { MESSAGE_BYTES_MAX } from '../../../model/workflow/effects/outbox-room.js'
 import { decodeResult } from '../../../model/workflow/effects/results.js'
 import { CancelledError } from '../../../model/workflow/errors/cancelled-error.js'
@@ -29,11 +30,13 @@ import { describeFailure, toStepError } from '../../../model/workflow/errors/fai
 import { rejectionOf } from '../../../model/workflow/errors/step-failed-error.js'
 import { copyIntoRun } from '../../../model/workflow/graphs/builder.js'
 import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graphs/graph.js'
+import type { InboxSignal } from '../../../model/workflow/jobs/function-protocol.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
 import { REFUSALS_MAX } from '../../../model/workflow/reducers/advance-function.js'
 import { FUNCTION_NAME } from '../../../model/workflow/reducers/function-reducers.js'
+import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { ClosedWait, TurnActions, UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
-import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/rows/journal.js'
+import { messageNameOf, ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/rows/journal.js'
 import {
   COLLECTED_BYTES_MAX,
   cloneRunValue,
@@ -41,31 +44,36 @@ import {
   exceedsLimit,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
-import { isLeftUnchanged } from '../../../model/workflow/rows/stored-values.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import type { Ending } from '../../../model/workflow/state/run.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
-import { type CallStack, callStackOf } from './call-stack.js'
+import { hashOf } from '../../../model/workflow/state/value-hash.js'
 import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
 import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
-import { divergence, divergenceOf, invalidStoredValue, missingHandler, missingTimeout } from './divergence.js'
-import { type Callbacks, type HandlerSpec, Handlers, isCancellation, type Message } from './handlers.js'
-import { Listeners, messageNameOf } from './listeners.js'
+import { divergence, divergenceOf, missingHandler, missingTimeout } from './divergence.js'
+import {
+  type Callbacks,
+  type HandlerSpec,
+  Handlers,
+  isCancellation,
+  isProgrammingError,
+  type Message,
+} from './handlers.js'
+import { Listeners } from './listeners.js'
 import { afterMicrotasks } from './microtasks.js'
 import { NondeterminismWatcher, unwatched } from './nondeterminism.js'
 import { OpenSteps } from './open-steps.js'
 import { OutgoingValues } from './outgoing-values.js'
 import { Patches } from './patches.js'
 import { Publications } from './publications.js'
-import { atTime, parseStored } from './received-values.js'
+import { type Inbox, QueuedSignals } from './queued-signals.js'
 import { RoundUsage } from './round-usage.js'
 import { lostBranchOf, type Scope, Scopes } from './scopes.js'
 import { COUNTED_ITEMS_MAX, type DeliveredOutcome, StepCauses, withoutGeneratedId } from './step-causes.js'
 import { StepPromise } from './step-promise.js'
 import type { AskedStep, StepBody } from './step-target.js'
 import { TurnRandom } from './turn-random.js'
-import { hashOf } from './value-hash.js'
 
 /** What a node takes in the run's state, apart from its name and spec. */
 const NODE_BYTES = 200
@@ -80,10 +88,22 @@ const CONTINUE_MARK = '#continueAsNew'
 const UNWINDING_MARK = '#unwinding'
 /** The mark of a turn that has refused an update without calling its handler. */
 const SKIPPED_MARK = '#skipped'
+const QUEUED_ADVICE = 'a handler gets its queued signals before onSignal returns, so declare its variables first'
+const EMPTY_INBOX: Inbox = { signals: [] }
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
-type TurnList = 'cancels' | 'lost' | 'closes' | 'answers' | 'rejects' | 'closedUpdates' | 'published' | 'warnings'
+type TurnList =
+  | 'signals'
+  | 'newHandlers'
+  | 'cancels'
+  | 'lost'
+  | 'closes'
+  | 'answers'
+  | 'rejects'
+  | 'closedUpdates'
+  | 'published'
+  | 'warnings'
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -91,7 +111,9 @@ export interface FunctionCall {
   readonly workflow: string
   readonly runId: string
   readonly input: unknown
-  readonly inputOrigin?: ValueOrigin | undefined
+  /** The version that has produced `input`, if the run has changed its version. */
+  readonly inputVersion?: number | undefined
+  readonly migrations?: InputMigrations | undefined
   /** Whether the input comes from `ctx.continueAsNew`. */
   readonly isContinued?: boolean
   /** Whether an uncaught `StepFailedError` fails the run. */
@@ -120,8 +142,8 @@ export interface Fault {
   readonly error: unknown
   /** The step whose failure the function has not caught. */
   readonly uncaughtStep?: string
-  /** The update whose handler has thrown. */
-  readonly update?: string
+  /** What the author can do about an error that the code has thrown. */
+  readonly advice?: string
   /** The listener of an update that was refused, and that the code would now accept. A replay can skip that update. */
   readonly outdatedRefusal?: string
 }
@@ -129,6 +151,12 @@ export interface Fault {
 /** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
 export function faultError(name: 'DivergenceError' | 'WorkflowError', message: string): Error {
   return Object.assign(new Error(message), { name, stack: undefined })
+}
+
+/** Returns a copy of the round's input, as the function receives it. It throws if a migration does, or is missing. */
+export function inputOf({ input, inputVersion, migrations }: FunctionCall): unknown {
+  const copy = cloneRunValue(input)
+  return inputVersion === undefined || migrations === undefined ? copy : migrations.apply(copy, inputVersion)
 }
 
 /**
@@ -148,6 +176,10 @@ export class Execution implements ContextTarget {
   /** Whether the next round would use a higher version of the function. Only live turns depend on it. */
   hasNewerVersion = false
   ending: Ending | null = null
+  /** The value with which a replay must end too. It precedes the `output` schema, which a replay does not run. */
+  comparedEnding: unknown
+  /** If any, the last live turn must be taken again with these addresses in `Inbox.unclaimed`. */
+  unclaimed: readonly string[] = []
   fault: Fault | null = null
   /** Called for a fault that occurs between two turns. */
   onFault: (fault: Fault) => void = () => {}
@@ -159,8 +191,6 @@ export class Execution implements ContextTarget {
   readonly causes = new StepCauses()
   readonly handlers: Handlers
   readonly listeners = new Listeners()
-  /** The listeners that have taken a signal during a step, since the function last asked for one (decision 0225). */
-  readonly lateListeners = new Set<string>()
   readonly patches: Patches
   readonly publications: Publications
   readonly #call: FunctionCall
@@ -169,8 +199,6 @@ export class Execution implements ContextTarget {
   readonly calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #skippedUpdates: ReadonlySet<string>
-  /** The `output` schemas of the open steps that run children. */
-  readonly #resultSchemas = new Map<string, Schema>()
   /**
    * Maps the error of each failed step to the step's name. An error that the function itself has made is not in here.
    */
@@ -193,18 +221,17 @@ export class Execution implements ContextTarget {
   #turn: TurnActions | null = null
   /** The journal's version of the current turn, or null if the turn is live. */
   #recorded: JournalTurn | null = null
+  /** Null if the current turn has no signals for new handlers. */
+  #queued: QueuedSignals | null = null
+  /** The addresses that had handlers when the current turn began. The run gives each of their signals its own turn. */
+  #earlierHandlers: readonly string[] = []
   /** The value that `ctx.continueAsNew` has returned. */
   #continuation: Ending | null = null
 
   constructor(call: FunctionCall, { skippedUpdates = new Set(), unmarkedPatches = [] }: Assumptions = {}) {
     this.#call = call
     this.#skippedUpdates = skippedUpdates
-    this.patches = new Patches(call.handler, unmarkedPatches, {
-      mark: (name, liveAnswer) => this.#mark(name, liveAnswer),
-      hasOpenStepAt: (place) => this.#open.askedAround(place).some((name) => this.indexInTurn(name) < 0),
-      isTurnLive: () => this.#recorded === null,
-      warn: (message) => this.#record('warnings', message),
-    })
+    this.patches = new Patches(unmarkedPatches)
     this.runId = call.runId
     this.causes.mayHistoryDiffer = call.isContinued === true
     this.handlers = new Handlers(this, call.schemas)
@@ -252,7 +279,8 @@ export class Execution implements ContextTarget {
   }
 
   /** Takes a live turn. Without an outcome, it calls the function. The result is meaningless if `fault` is then set. */
-  takeTurn(nowMs: number, outcome?: DeliveredOutcome): Promise<TurnActions> {
+  takeTurn(nowMs: number, outcome?: DeliveredOutcome, inbox = EMPTY_INBOX): Promise<TurnActions> {
+    this.#openInbox(inbox, { isReplay: false })
     return this.#runTurn(Math.max(nowMs, this.nowMs), outcome, null)
   }
 
@@ -274,6 +302,7 @@ export class Execution implements ContextTarget {
   async replayTurn(recorded: JournalTurn): Promise<void> {
     this.usage.steps += this.listeners.noteRecorded(recorded)
     if (recorded.outcome === undefined && this.hasStarted) return
+    this.#openInbox({ signals: (recorded.signals ?? []).map(toInboxSignal) }, { isReplay: true })
     const turn = await this.#runTurn(recorded.at, recorded.outcome, recorded)
     const history = this.listeners.historyOf(recorded)
     const isSkipped = this.#isSkipped(recorded)
@@ -313,7 +342,7 @@ export class Execution implements ContextTarget {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
-    if (partial.type === 'signal' && this.handlers.isActiveFor(partial))
+    if (partial.type === 'signal' && this.handlers.isActiveFor(addressOfWait(partial)))
       throw invalid('this signal has a handler; remove that, or use ctx.condition')
     // The first value is the receiver's id. The command's arguments follow.
     if (partial.type === 'command') expectCommandFits(values.slice(1))
@@ -341,9 +370,8 @@ export class Execution implements ContextTarget {
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
       this.#countStep()
-      const stack = this.patches.pending.length > 0 ? callStackOf(this.addStep) : undefined
       const checkedBody = body && this.#withKeyCheck(body)
-      const step = { name, spec, scope, promise, body: checkedBody, isCancelled: isRefused, stack }
+      const step = { name, spec, scope, promise, body: checkedBody, isCancelled: isRefused }
       this.#open.add(step)
     }
     if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
@@ -384,23 +412,25 @@ export class Execution implements ContextTarget {
 
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void {
     this.#open.expectNoWaitFor(spec)
-    return this.handlers.set(spec, callbacks)
+    const remove = this.handlers.set(spec, callbacks)
+    const address = addressOfWait(spec)
+    if (!spec.isUpdate && !this.#earlierHandlers.includes(address)) this.#record('newHandlers', address)
+    this.#queued?.deliver()
+    return remove
   }
 
   /** A function whose outcome is decided is not retried, so then any error refuses. So does one that the journal has. */
   isRefusal(step: string, error: unknown): boolean {
     if (this.#isDecided || this.#recorded?.rejects?.includes(step)) return true
-    const isDeliberate = error instanceof RejectedError || error instanceof NonRetryableError
-    return isDeliberate || isCancellation(error) || this.#stepErrors.has(this.#unwrap(error))
+    return !isProgrammingError(error) || this.#stepErrors.has(error)
   }
 
   onHandlerError(error: unknown, { name, update }: Message): void {
-    if (update !== undefined && this.#turn !== null) this.fault ??= { type: 'threw', error, update: name }
+    if (update !== undefined && this.#turn !== null)
+      this.fault ??= { type: 'threw', error, advice: `to refuse the update ${name}, throw RejectedError instead` }
+    else if (this.#queued?.isDelivering && error instanceof ReferenceError)
+      this.fault ??= { type: 'threw', error, advice: QUEUED_ADVICE }
     else this.#onThrow(error)
-  }
-
-  expectResults(step: string, schema: Schema): void {
-    this.#resultSchemas.set(step, schema)
   }
 
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void {
@@ -411,8 +441,8 @@ export class Execution implements ContextTarget {
     return this.#actions.steps.findLastIndex((step) => step.name === name)
   }
 
-  patched(name: string, placeOf: () => CallStack): boolean {
-    return this.patches.isApplied(name, placeOf)
+  patched(name: string, subject: string): boolean {
+    return this.patches.isApplied(name, subject, this.#recorded && (this.#recorded.patches ?? []))
   }
 
   /** Becomes true once the round has used half of either limit, or has a newer version to go to, and then stays true. */
@@ -426,25 +456,8 @@ export class Execution implements ContextTarget {
       throw invalid(
         'a handler is still running, and the next round would miss what it does; first remove the handlers, with the functions that onSignal and onUpdate have returned, and await ctx.condition(() => ctx.allHandlersFinished)',
       )
-    const ending = this.#endingWith('continued', 'the input', input)
-    this.#continuation = this.#recorded === null ? this.#withCheckedInput(ending, input) : ending
+    this.#continuation = this.#endingWith('continued', 'the input', input)
     return this.#continuation
-  }
-
-  /** An invalid input must not be committed, because no later code could take it back. */
-  #withCheckedInput(ending: Ending, input: unknown): Ending {
-    const schema = this.#call.schemas?.input
-    if (atTime(this.nowMs, () => isLeftUnchanged(schema, input)))
-      return { ...ending, type: 'continued', isUntransformed: true }
-    const { at, firstAt = at, isParsed, sent = [this.#call.input] as const, example } = this.#inputOrigin
-    const sample = isParsed ? example : sent
-    parseStored('the input', schema, input, {
-      at: this.nowMs,
-      firstAt,
-      isParsed: true,
-      ...(sample && { example: sample }),
-    })
-    return ending
   }
 
   /**
@@ -508,7 +521,12 @@ export class Execution implements ContextTarget {
     this.nowMs = at
     this.#random = null
     if (!this.#hasBegunUnwinding) this.#hasBegunUnwinding = this.#mark(UNWINDING_MARK, this.isUnwinding)
-    const resume = () => (outcome === undefined ? this.#start() : this.#deliver(outcome))
+    const resume = () => {
+      // A deploy may have moved a handler to an earlier turn than the one that has recorded its signals.
+      this.#queued?.deliver()
+      if (outcome === undefined) this.#start()
+      else this.#deliver(outcome)
+    }
     if (this.#watcher === null) resume()
     else this.#watcher.beginTurn(resume)
     return new Promise((resolve) => {
@@ -525,7 +543,7 @@ export class Execution implements ContextTarget {
   #endTurn(turn: TurnActions): void {
     if (this.#isLive) this.conditions.addSteps()
     this.#watcher?.endTurn()
-    if (this.lateListeners.size > 0 && turn.steps.length > 0) this.lateListeners.clear()
+    this.#closeInbox(turn)
     if (this.#recorded === null) this.#updateListeners()
     if (this.#continuation !== null && this.ending !== this.#continuation && this.ending?.type !== 'failed')
       this.#misuse('the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)')
@@ -536,10 +554,43 @@ export class Execution implements ContextTarget {
     if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
     if (this.#recorded === null) this.#publish()
     else this.publications.replay()
-    this.patches.endTurn(this.#recorded?.patches)
+    if (this.#recorded === null) turn.patches.push(...this.patches.marks)
+    else this.patches.endReplayedTurn(this.#recorded.patches ?? [])
     if (this.#recorded?.patches?.includes(CONTINUE_MARK)) this.#shouldContinueAsNew = true
     this.#turn = null
     this.#recorded = null
+  }
+
+  #openInbox(inbox: Inbox, { isReplay }: { isReplay: boolean }): void {
+    this.#earlierHandlers = isReplay ? [] : this.handlers.active.map(addressOfWait)
+    if (inbox.signals.length === 0) return
+    const canDeliver = (address: string) => {
+      const goesOn = this.fault === null && this.ending === null && this.#continuation === null
+      return goesOn && this.handlers.isActiveFor(address) && !this.#earlierHandlers.includes(address)
+    }
+    this.#queued = new QueuedSignals(inbox, { canDeliver, deliver: (each) => this.#deliverQueued(each) }, { isReplay })
+  }
+
+  /** The signal gets the name that its listener would have had, so idempotency keys do not depend on when it came. */
+  #deliverQueued({ name, value, bytes, origin }: InboxSignal): { isBusy: boolean } {
+    const { steps, signals = [] } = this.#actions
+    const recorded = this.#recorded?.signals?.[signals.length]
+    const outcome = recorded ?? { step: this.#uniqueName(name), value, bytes, ...(origin && { origin }) }
+    this.#record('signals', outcome)
+    if (recorded === undefined) this.usage.steps++
+    this.usage.bytes += bytes
+    this.causes.onOutcome(outcome, undefined)
+    const workBefore = steps.length + this.handlers.running
+    this.handlers.deliver({ name, step: outcome.step, update: undefined }, cloneRunValue(value))
+    return { isBusy: steps.length + this.handlers.running > workBefore }
+  }
+
+  #closeInbox({ newHandlers = [] }: TurnActions): void {
+    const missed = this.#recorded === null ? undefined : this.#queued?.remaining[0]
+    if (missed !== undefined) this.#diverge(missingHandler(`the signal ${missed.name}`))
+    const hasListener = (address: string) => this.handlers.isActiveFor(address) || this.#open.waitsFor(address)
+    this.unclaimed = this.#queued?.findUnclaimed(newHandlers, hasListener) ?? []
+    this.#queued = null
   }
 
   /** Gives the run one listener for each handler. Once the function has ended, the run gives them all up by itself. */
@@ -586,10 +637,6 @@ export class Execution implements ContextTarget {
 
   get #isDecided(): boolean {
     return this.ending !== null || this.#hasBegunUnwinding
-  }
-
-  get #inputOrigin(): ValueOrigin {
-    return this.#call.inputOrigin ?? { at: this.nowMs, isParsed: true }
   }
 
   get #actions(): TurnActions {
@@ -644,13 +691,11 @@ export class Execution implements ContextTarget {
   }
 
   #start(): void {
-    const { handler, input, schemas } = this.#call
+    const { handler, input } = this.#call
     this.hasStarted = true
     this.causes.onStart(input)
-    const parsed = this.#parse('the input', schemas?.input, input, this.#inputOrigin)
-    if (this.fault !== null) return
     const call = async () => {
-      const returned = handler(createContext(this), parsed)
+      const returned = handler(createContext(this), inputOf(this.#call))
       if ((this.#open.size > 0 || this.isListening) && !(returned instanceof Promise))
         this.#misuse(`the function has started steps, but returned no promise; make it async, or ${GRAPH_ADVICE}`)
       return returned
@@ -689,7 +734,7 @@ export class Execution implements ContextTarget {
 
   /** Gives the outcome of a listener to its handler. */
   #deliverMessage(outcome: DeliveredOutcome): void {
-    const { step, update, cancelled, failedWith, isRedelivery, value, origin } = outcome
+    const { step, update, cancelled, failedWith, isRedelivery, value } = outcome
     const message = { name: messageNameOf(step), step, update }
     this.listeners.close(step)
     if (cancelled !== undefined) {
@@ -701,13 +746,9 @@ export class Execution implements ContextTarget {
       this.#mark(SKIPPED_MARK, true)
       return this.handlers.refuse(message, failedWith.error)
     }
-    const { signals, updates } = this.#call.schemas ?? {}
     const what = `the ${update === undefined ? 'signal' : 'update'} ${message.name}`
     if (!this.handlers.hasHandlerFor(message)) return this.#diverge(missingHandler(what))
-    const schema = update === undefined ? signals?.get(message.name) : updates?.get(message.name)?.input
-    const data = this.#parse(what, schema, value, origin)
-    if (this.fault !== null) return
-    if (update === undefined && this.#open.hasActions) this.lateListeners.add(step)
+    const data = cloneRunValue(value)
     const isNew = this.#recorded === null && !isRedelivery
     if (isNew && this.handlers.maybeRefuse(message, data)) this.#mark(SKIPPED_MARK, true)
     else this.handlers.deliver(message, data)
@@ -720,30 +761,13 @@ export class Execution implements ContextTarget {
   }
 
   /** Returns the value that the function gets when it awaits a step. */
-  #resolutionOf({ type, target, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
-    const { step, bytes, origin } = outcome
+  #resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
+    const { step, bytes } = outcome
     const hasTimedOut = type === 'condition' || (type === 'signal' && bytes === 0)
     if (hasTimedOut && ms === undefined) return this.#diverge(missingTimeout(step))
-    if (type === 'signal' && bytes > 0) {
-      const data = this.#parse(`the signal ${target}`, this.#call.schemas?.signals.get(target), outcome.value, origin)
-      // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.
-      return data === undefined && ms !== undefined ? true : data
-    }
-    const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
-    const schema = this.#resultSchemas.get(step)
-    if (schema === undefined) return value
-    this.#resultSchemas.delete(step)
-    const parse = (result: unknown) => this.#parse(`the result of ${step}`, schema, result)
-    return type === 'map' ? (value as unknown[] | undefined)?.map(parse) : parse(value)
-  }
-
-  /** Returns a copy of a stored value that passes the schema, or else sets `fault`. */
-  #parse(what: string, schema: Schema | undefined, stored: unknown, origin?: ValueOrigin): unknown {
-    try {
-      return parseStored(what, schema, stored, origin ?? { at: this.nowMs, isParsed: true })
-    } catch (error) {
-      return this.#diverge(invalidStoredValue((error as Error).message))
-    }
+    // A wait that times out resolves to undefined. So a signal without data resolves to true if the wait has a timeout.
+    if (type === 'signal' && !hasTimedOut && ms !== undefined && outcome.value === undefined) return true
+    return outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
   }
 
   #diverge(message: string): void {
@@ -756,7 +780,7 @@ export class Execution implements ContextTarget {
     if (this.ending !== null) return
     try {
       const isContinuation = this.#continuation !== null && value === this.#continuation
-      this.#end(isContinuation ? this.#continuation! : this.#endingWith('returned', 'the result', value))
+      this.#end(isContinuation ? this.#continuation! : this.#returnOf(value))
     } catch (error) {
       this.#misuse(messageOf(error))
     }
@@ -799,7 +823,18 @@ export class Execution implements ContextTarget {
 
   #endingWith(type: 'returned' | 'continued', what: string, value: unknown): Ending {
     const [copy] = this.#copy(what, [value]) as unknown[]
+    this.comparedEnding = copy
     return { type, ...this.outgoing.addEnding(type, what, copy) }
+  }
+
+  #returnOf(value: unknown): Ending {
+    const schema = this.#call.schemas?.output
+    if (schema === undefined) return this.#endingWith('returned', 'the result', value)
+    const [returned] = this.#copy('the result', [value]) as unknown[]
+    const parse = () => validate('the result', schema, cloneRunValue(returned))
+    const ending = this.#endingWith('returned', 'the result', this.#recorded === null ? unwatched(parse) : undefined)
+    this.comparedEnding = returned
+    return ending
   }
 
   /** Reports what the function leaves behind when it ends: waiting branches, unseen signals and unhandled failures. */
@@ -862,9 +897,15 @@ export class Execution implements ContextTarget {
 }
 
 /** Whether a turn has done nothing but refuse the update that it has received. */
-function isMereRefusal({ outcome, rejects = [], steps, cancels = [], closes = [], ending }: JournalTurn): boolean {
-  const hasEffects = steps.length + cancels.length + closes.length > 0 || ending !== undefined
+function isMereRefusal(turn: JournalTurn): boolean {
+  const { outcome, rejects = [], steps, signals = [], cancels = [], closes = [], ending } = turn
+  const hasEffects = steps.length + signals.length + cancels.length + closes.length > 0 || ending !== undefined
   return !hasEffects && rejects.length === 1 && rejects[0] === outcome?.step
+}
+
+function toInboxSignal({ step, value, bytes }: JournalOutcome): InboxSignal {
+  const name = messageNameOf(step)
+  return { name, address: addressKey({ name }), value, bytes }
 }
 
 function bytesOf(name: string, spec: NodeSpec): number {

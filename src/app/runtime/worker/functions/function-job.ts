@@ -104,8 +104,8 @@ export class FunctionJob implements WorkerJob {
     this.#host = host
     this.#task = task
     this.#start = decode(job.args)
-    const { ready, listeners, queued, isUnwinding } = this.#start
-    this.#work = { ready, listeners, queued, attempts: [], isUnwinding, isStopping: false }
+    const { ready, listeners, inbox, isUnwinding } = this.#start
+    this.#work = { ready, listeners, inbox, attempts: [], isUnwinding, isStopping: false }
     this.#steps = new InlineSteps(host, job, () => this.#onWake())
     this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
   }
@@ -272,13 +272,13 @@ export class FunctionJob implements WorkerJob {
     this.#function.execution.isUnwinding = this.#work.isUnwinding
     this.#function.execution.hasNewerVersion = this.#start.hasNewerVersion
     this.#function.execution.listeners.setOpen(this.#work.listeners)
-    if (this.#work.queued.length > 0) await this.#function.checkQueuedSignals(this.#work.queued)
     // Results of inline steps are delivered *early*, before the run has recorded them. But not if a signal may have
     // come first, because only the run knows that order.
-    const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])
+    const early =
+      mayHaveSignals || !this.#function.takesEarlyTurns ? [] : results.flatMap(({ success }) => success ?? [])
     // Undefined stands for the first turn, which starts the function and has no outcome.
     const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
-    return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
+    return this.#function.takeTurns(deliveries, this.#work.inbox, () => this.#host.client.nowMs())
   }
 
   /**
@@ -353,6 +353,8 @@ export class FunctionJob implements WorkerJob {
     if (reply === undefined || reply.work === null) return this.#end(areTurnsAccepted && reply.isSuspended === true)
     this.#work = reply.work
     if (areTurnsAccepted) return
+    const refused = content.turns[reply.entries - content.entries]
+    if (refused?.isEarly && refused.newHandlers !== undefined) return this.#function.discardEarlyTurn(reply.entries)
     this.#isStale = true
     this.#isLeaving = true
     // What the execution has done after the refused turn does not count, not even a fault.
@@ -390,13 +392,14 @@ export function newExecutionFor(
 ): JournaledExecution {
   const { ports, app } = host
   const { type, id, shard, jobId } = job
-  const { input, inputOrigin, round, failsOnUncaught } = start
+  const { input, inputVersion, round, failsOnUncaught } = start
   const call = {
     handler: task.handler,
     workflow: type,
     runId: id,
     input,
-    inputOrigin,
+    inputVersion,
+    migrations: task.inputMigrations,
     failsOnUncaught,
     logger: ports.logger,
     schemas: task.runSchemas,
@@ -408,10 +411,9 @@ export function newExecutionFor(
   return new JournaledExecution(ports, call, journal, logFieldsOf(job))
 }
 
-/** Adds a hint if the error may have been meant to refuse an update or to fail the run. */
-function describeThrown({ error, update }: Fault): string {
-  if (update !== undefined) return `${messageOf(error)}; to refuse the update ${update}, throw RejectedError instead`
+/** Adds the fault's advice, or a hint if the error may have been meant to fail the run. */
+function describeThrown({ error, advice }: Fault): string {
+  if (advice !== undefined) return `${messageOf(error)}; ${advice}`
   const isOwnRejection = error instanceof RejectedError && !(error instanceof StepFailedError)
-  const advice = isOwnRejection ? '; to fail the run, throw NonRetryableError instead' : ''
-  return messageOf(error) + advice
+  return messageOf(error) + (isOwnRejection ? '; to fail the run, throw NonRetryableError instead' : '')
 }

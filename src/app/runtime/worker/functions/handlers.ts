@@ -91,8 +91,8 @@ export class Handlers {
       })
   }
 
-  isActiveFor(wait: HandlerSpec): boolean {
-    const registration = this.#byAddress.get(addressOfWait(wait))
+  isActiveFor(address: string): boolean {
+    const registration = this.#byAddress.get(address)
     return registration !== undefined && this.#isActive(registration)
   }
 
@@ -125,12 +125,9 @@ export class Handlers {
     this.#target.addAnswer({ update: update!, outcome: this.#encodeError(name, error) })
   }
 
-  /** Calls the handler in a microtask, so that its stack is the same in a live turn as in a replayed one. */
   deliver(message: Message, data: unknown): void {
     const registration = this.#byAddress.get(addressOf(message))!
-    registration.context.runInAsyncScope(
-      () => void Promise.resolve().then(() => this.#call(registration, message, data)),
-    )
+    registration.context.runInAsyncScope(() => void this.#call(registration, message, data))
   }
 
   #isActive({ scope }: Registration): boolean {
@@ -182,6 +179,11 @@ export class Handlers {
 /** Whether an error is a `CancelledError`, or an `AggregateError` of `Promise.any` that contains one. */
 export function isCancellation(error: unknown): boolean {
   return error instanceof CancelledError || (error instanceof AggregateError && error.errors.some(isCancellation))
+}
+
+/** Whether an error is of a class that JavaScript itself throws for a mistake in the code. */
+export function isProgrammingError(error: unknown): boolean {
+  return [TypeError, ReferenceError, RangeError, SyntaxError].some((type) => error instanceof type)
 }
 
 function encodeAnswer(outcome: Outcome): Uint8Array {

@@ -14,7 +14,12 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
-import type { ReadyOutcome, TurnReport } from '../../../model/workflow/jobs/function-protocol.js'
+import type {
+  InboxSignal,
+  ReadyOutcome,
+  StoredValues,
+  TurnReport,
+} from '../../../model/workflow/jobs/function-protocol.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/jobs/function-work.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
 import type { PublishedValue, TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
@@ -28,17 +33,8 @@ import { retryTransient } from '../../base/timing.js'
 import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
-import { isCancellation } from './handlers.js'
-import { hiddenSignalFault } from './queued-signals.js'
-import {
-  findHiddenHandlers,
-  ignoresLateSignals,
-  mayReplayOtherwise,
-  repairOf,
-  replay,
-  replayTurns,
-  verifyEnding,
-} from './replay.js'
+import { isCancellation, isProgrammingError } from './handlers.js'
+import { findSuspicions, mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
 import type { DeliveredOutcome } from './step-causes.js'
 
 /** A report takes no further turn once its turns have this size. */
@@ -87,6 +83,8 @@ export class JournaledExecution {
   entries = 0
   /** The execution has taken a turn that must not count. Call `rebuild` once the turns before it are committed. */
   isSpoiled = false
+  /** False once an early turn had to be taken again, so that a loop does not pay a replay in each iteration. */
+  takesEarlyTurns = true
   readonly #ports: AppPorts
   readonly #call: { -readonly [Name in keyof FunctionCall]: FunctionCall[Name] }
   readonly #journal: JournalId
@@ -98,8 +96,8 @@ export class JournaledExecution {
   #failedUpdate: { readonly id: string; readonly error: unknown } | null = null
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
-  /** The last result of `findHiddenHandlers`. That costs a replay, so it is repeated only to confirm a fault. */
-  #hiddenHandlers: readonly string[] | undefined
+  /** See `Inbox.unclaimed`. It is for the turn that is being taken again. */
+  readonly #unclaimed = new Set<string>()
 
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
     const description = `the function of ${logFields.run}`
@@ -167,7 +165,7 @@ export class JournaledExecution {
    * @throws HoldfastError if the journal cannot be read.
    */
   async rebuild(): Promise<void> {
-    const turns = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+    const turns = await this.#readTurns()
     const execution = await this.#runUserCode(() => replay(this.#call, turns, this.#pause))
     if (execution !== undefined) this.#execution = this.#watched(execution)
     this.isSpoiled = false
@@ -179,7 +177,11 @@ export class JournaledExecution {
    *
    * @throws HoldfastError if the journal cannot be read.
    */
-  async takeTurns(deliveries: readonly Delivery[], nowMs: () => number): Promise<TurnReport[]> {
+  async takeTurns(
+    deliveries: readonly Delivery[],
+    inbox: readonly InboxSignal[],
+    nowMs: () => number,
+  ): Promise<TurnReport[]> {
     const execution = this.#execution
     // A new handler may take a signal that came before these outcomes, so the run must order them again.
     const listenerUpdate = execution.maybeUpdateListeners()
@@ -209,12 +211,18 @@ export class JournaledExecution {
       // Second, the value may be only a reference to a *large value*, which is stored outside the journal. The function
       // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
+      // The inbox is older than an early outcome, so the run checks whether such a turn has missed a signal.
+      const signals = delivery?.isEarly ? [] : inbox.filter(({ node }) => node === undefined || node !== delivery?.node)
       const actions = await this.#runUserCode(() =>
-        execution.takeTurn(nowMs(), loaded && this.#annotated(loaded, delivery)),
+        execution.takeTurn(nowMs(), loaded && this.#annotated(loaded, delivery), {
+          signals,
+          unclaimed: this.#unclaimed,
+        }),
       )
-      if (execution.fault !== null && delivery?.update !== undefined) this.#maybeBlameUpdate(delivery.update)
+      this.#maybeDiscardTurn(delivery, actions)
       if (this.isSpoiled) break
       if (actions === undefined || execution.fault !== null) break
+      this.#unclaimed.clear()
       const at = execution.nowMs
       taken.push({ at, actions, outcome })
       if (actions.ending !== undefined && !(await this.#checkEnding(taken))) break
@@ -226,12 +234,20 @@ export class JournaledExecution {
         ...(delivery?.isEarly && { isEarly: true }),
       })
       // An ending removes the signal handlers, so the remaining deliveries, which may be for them, are out of date.
-      if (actions.ending !== undefined) break
+      // So is `inbox` once a handler has taken from it.
+      if (actions.ending !== undefined || actions.signals !== undefined) break
       hasChangedInbox ||= isSignal || actions.closes !== undefined || actions.steps.some(takesSignals)
       bytes += sizeOfTurn(actions, delivery)
     }
     this.entries += reports.length
     return reports
+  }
+
+  /** The run has refused an early turn that has set a handler, and its journal has this length. */
+  discardEarlyTurn(entries: number): void {
+    this.entries = entries
+    this.takesEarlyTurns = false
+    this.#spoil()
   }
 
   /**
@@ -245,39 +261,25 @@ export class JournaledExecution {
 
   /**
    * Returns whether the last of these turns, which ends the function, counts. In development, a replay of all turns must
-   * end in the same way. Also marks that turn if it does not depend on late signals.
+   * end in the same way.
    */
   async #checkEnding(uncommitted: readonly LiveTurn[]): Promise<boolean> {
+    if (!this.#ports.checksReplay) return true
     const execution = this.#execution
-    const ending = execution.ending!
-    const hasLateSignals = execution.lateListeners.size > 0 && ending.type !== 'continued'
-    if (!hasLateSignals && !this.#ports.checksReplay) return true
-    const committed = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
-    const turns = [...committed, ...uncommitted.map(toJournalTurn)]
-    await this.#runUserCode(async () => {
-      if (hasLateSignals && (await ignoresLateSignals(this.#call, { execution, turns }, this.#pause)))
-        uncommitted.at(-1)!.actions.ignoresLateSignals = true
-      const fault = this.#ports.checksReplay ? await verifyEnding(this.#call, { turns, ending }, this.#pause) : null
-      execution.fault ??= fault
-    })
+    const turns = [...(await this.#readTurns()), ...uncommitted.map(toJournalTurn)]
+    const { comparedEnding } = execution
+    const fault = await this.#runUserCode(() => verifyEnding(this.#call, { turns, comparedEnding }, this.#pause))
+    execution.fault ??= fault ?? null
     return execution.fault === null
   }
 
-  /** Returns the addresses of the handlers that patches keep from this run. All turns must be committed. */
-  async findHiddenHandlers(): Promise<string[]> {
+  /** See `findSuspicions`. All turns must be committed. */
+  async findSuspicions(stored: StoredValues): Promise<string[]> {
     const execution = this.#execution
-    if (execution.patches.pending.length === 0) return []
-    const turns = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
-    return (await this.#runUserCode(() => findHiddenHandlers(this.#call, { execution, turns }, this.#pause))) ?? []
-  }
-
-  /** Sets a fault if a patch hides the handler for one of these addresses. All turns must be committed. */
-  async checkQueuedSignals(queued: readonly string[]): Promise<void> {
-    const execution = this.#execution
-    if (execution.patches.pending.length === 0 || execution.isUnwinding || execution.ending !== null) return
-    if (this.#hiddenHandlers?.every((address) => !queued.includes(address))) return
-    this.#hiddenHandlers = await this.findHiddenHandlers()
-    execution.fault ??= hiddenSignalFault({ queued, hidden: this.#hiddenHandlers })
+    const { signals, updates } = this.#call.schemas ?? {}
+    const needsTurns = execution.patches.old.length > 0 || signals?.size || updates?.size
+    const turns = needsTurns ? await this.#readTurns() : []
+    return (await this.#runUserCode(() => findSuspicions(this.#call, { execution, turns, stored }, this.#pause))) ?? []
   }
 
   /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */
@@ -293,22 +295,31 @@ export class JournaledExecution {
   }
 
   /**
-   * Lets a fault in the turn that has delivered an update fail only that update (decision 0184). The turn is not committed
-   * and has had no effects, except on variables, so an execution that has never seen it can go on.
+   * Has the last turn taken again if that can go better. The turn is not committed and has had no effects, except on
+   * variables, so an execution that has never seen it can go on.
    */
-  #maybeBlameUpdate(id: string): void {
-    const { error, uncaughtStep } = this.#execution.fault!
-    if (uncaughtStep !== undefined || this.#failedUpdate?.id === id) return
-    this.#failedUpdate = { id, error }
+  #maybeDiscardTurn(delivery: Delivery, actions: TurnActions | undefined): void {
+    const { fault, unclaimed } = this.#execution
+    if (unclaimed.length > 0) {
+      for (const address of unclaimed) this.#unclaimed.add(address)
+      return this.#spoil()
+    }
+    if (fault === null) return
+    // The code may rely on a signal that an early turn cannot see.
+    if (delivery?.isEarly && actions?.newHandlers !== undefined) return this.discardEarlyTurn(this.entries)
+    if (delivery?.update === undefined || delivery.update === this.#failedUpdate?.id || !undoesUpdate(fault)) return
+    this.#failedUpdate = { id: delivery.update, error: fault.error }
+    this.#spoil()
+  }
+
+  #spoil(): void {
     this.#execution.fault = null
     this.isSpoiled = true
   }
 
   async #loadInput(): Promise<void> {
-    const { input, inputOrigin } = this.#call
-    const [sent] = inputOrigin?.sent ?? []
+    const { input } = this.#call
     if (isLargeValue(input)) this.#call.input = await this.#load(input)
-    if (isLargeValue(sent)) this.#call.inputOrigin = { ...inputOrigin!, sent: [await this.#load(sent)] }
     this.#isInputLoaded = true
   }
 
@@ -373,6 +384,10 @@ export class JournaledExecution {
     }
   }
 
+  async #readTurns(): Promise<JournalTurn[]> {
+    return validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+  }
+
   #read(from: number, to: number): Promise<JournalEntry[]> {
     return this.#retry(() => readEntries(this.#ports.db, this.#journal, { from, to }))
   }
@@ -387,6 +402,12 @@ export class JournaledExecution {
 
   /** Lets the event loop run during a long replay. */
   readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+}
+
+/** Whether a fault in the turn that has delivered an update fails only that update (decision 0184). */
+function undoesUpdate({ type, error, uncaughtStep }: Fault): boolean {
+  if (uncaughtStep !== undefined) return false
+  return type !== 'threw' || isProgrammingError(error) || error instanceof HoldfastError
 }
 
 function toJournalTurn({ at, actions, outcome }: LiveTurn): JournalTurn {

@@ -33,11 +33,12 @@ export class Listeners {
     this.#open.delete(name)
   }
 
-  /** Notes the listeners that a recorded turn has opened, and returns their number. */
-  noteRecorded({ steps }: JournalTurn): number {
+  /** Notes the listeners of a recorded turn, and returns their number. Each queued signal that it took stands for one. */
+  noteRecorded({ steps, signals = [] }: JournalTurn): number {
     const opened = steps.filter(({ type }) => type === 'handler')
     for (const { name } of opened) this.#names.add(name)
-    return opened.length
+    for (const { step } of signals) this.#names.add(step)
+    return opened.length + signals.length
   }
 
   /** Returns the open listeners that have no handler, and the handlers that have no listener. */
@@ -61,9 +62,4 @@ export class Listeners {
       closes: closes.filter((name) => !this.has(name)),
     }
   }
-}
-
-/** Returns the name of the signal or update that a listener takes, such as `add` for `add#2`. */
-export function messageNameOf(listener: string): string {
-  return listener.split('#')[0]!
 }

@@ -3,7 +3,6 @@ import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graphs
 import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/steps/function-steps.js'
-import { type CallStack, sharesFunction } from './call-stack.js'
 import type { Branch, Scope } from './scopes.js'
 import type { StepPromise } from './step-promise.js'
 
@@ -22,8 +21,6 @@ export interface OpenStep {
   body: TaskDefinition | undefined
   /** The step has lost a race, and its outcome is yet to come. */
   isCancelled: boolean
-  /** Where the function has asked for the step. It is noted only while a patch is pending. */
-  readonly stack: CallStack | undefined
 }
 
 /**
@@ -54,11 +51,6 @@ export class OpenSteps {
     return this.#listeners.size > 0
   }
 
-  get hasActions(): boolean {
-    for (const { spec } of this.#byName.values()) if (isAction(spec)) return true
-    return false
-  }
-
   get size(): number {
     return this.#byName.size
   }
@@ -73,17 +65,14 @@ export class OpenSteps {
     return this.#byName.get(name)
   }
 
+  waitsFor(address: string): boolean {
+    return this.#listeners.has(address)
+  }
+
   /** Whether a branch has open steps, such as those of its cleanup. */
   hasStepsIn(branch: Branch): boolean {
     for (const { scope } of this.#byName.values()) if (scope.enclosing.includes(branch)) return true
     return false
-  }
-
-  /** Returns the names of the steps that one of the functions at a place has asked for, and may still be waiting for. */
-  askedAround(place: CallStack): string[] {
-    return [...this.#byName.values()]
-      .filter(({ stack, isCancelled }) => !isCancelled && stack !== undefined && sharesFunction(stack, place))
-      .map(({ name }) => name)
   }
 
   add(step: OpenStep): void {

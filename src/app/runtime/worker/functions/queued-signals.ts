@@ -1,38 +1,74 @@
-/** Checks that changed code can still receive the signals that a run has acknowledged and not read (decision 0226). */
-import type { RunSchemas } from '../../../model/workflow/api/run-schemas.js'
-import { hiddenHandlerProblem } from '../../../model/workflow/reducers/inbox.js'
-import type { QueuedSignal } from '../../../model/workflow/state/run.js'
-import { invalidStoredValue } from './divergence.js'
-import { type Fault, faultError } from './execution.js'
-import { parseStored } from './received-values.js'
+import type { InboxSignal } from '../../../model/workflow/jobs/function-protocol.js'
 
-/** Returns a fault if a patch hides the handler of a queued signal. Both lists hold results of `addressKey`. */
-export function hiddenSignalFault({ queued, hidden }: Record<'queued' | 'hidden', readonly string[]>): Fault | null {
-  const address = hidden.find((each) => queued.includes(each))
-  if (address === undefined) return null
-  return diverged(
-    `the function has diverged: it would ignore a queued signal, because ${hiddenHandlerProblem(address)}`,
-  )
+/**
+ * A turn hands out no further signal once this many have started a step or an async handler. A full inbox could
+ * otherwise exceed the run's limit on open steps. The run delivers the rest in turns of their own.
+ */
+const BUSY_HANDLERS_MAX = 100
+
+/** What a turn knows of the run's inbox. */
+export interface Inbox {
+  /** Oldest first. */
+  readonly signals: readonly InboxSignal[]
+  /** The addresses that an earlier attempt at this turn has not listened for. Their signals hold back no others. */
+  readonly unclaimed?: ReadonlySet<string>
 }
 
-/** Returns a fault if the code's schemas do not accept one of the signals. */
-export function invalidSignalFault(signals: readonly QueuedSignal[], schemas: RunSchemas | undefined): Fault | null {
-  if (schemas === undefined || schemas.signals.size === 0) return null
-  for (const { name, value, origin, at } of signals) {
-    const schema = schemas.signals.get(name)
-    if (schema === undefined) {
-      const problem = `the signal ${name} is queued, but the code does not declare it`
-      return diverged(`${problem}. Keep it in the option signals, or raise the function's version`)
-    }
-    try {
-      parseStored(`the queued signal ${name}`, schema, value, origin ?? { at, isParsed: true })
-    } catch (error) {
-      return diverged(invalidStoredValue((error as Error).message))
-    }
+interface QueuedSignalsDeps {
+  /** Whether a handler that may take queued signals is set for this address. */
+  canDeliver(address: string): boolean
+  /** Calls the handler. It is busy if it has started a step, or has not returned. */
+  deliver(signal: InboxSignal): { isBusy: boolean }
+}
+
+/**
+ * Gives queued signals to the handlers that one turn sets, before `ctx.onSignal` returns (decision 0275).
+ *
+ * The signals keep their order. Say that pause, resume and pause are queued. Setting the handler of pause delivers only
+ * the first, and setting that of resume delivers the other two.
+ */
+export class QueuedSignals {
+  readonly remaining: InboxSignal[]
+  isDelivering = false
+  readonly #unclaimed: Inbox['unclaimed']
+  readonly #deps: QueuedSignalsDeps
+  #busyHandlersLeft: number
+
+  /** A replay must deliver all that its turn has recorded. */
+  constructor({ signals, unclaimed }: Inbox, deps: QueuedSignalsDeps, { isReplay }: { isReplay: boolean }) {
+    this.remaining = [...signals]
+    this.#unclaimed = unclaimed
+    this.#deps = deps
+    this.#busyHandlersLeft = isReplay ? signals.length : BUSY_HANDLERS_MAX
   }
-  return null
-}
 
-function diverged(message: string): Fault {
-  return { type: 'diverged', error: faultError('DivergenceError', message) }
+  /** Delivers signals until the next one has no handler. */
+  deliver(): void {
+    // A handler may set a handler. It must still return before the next signal is delivered.
+    if (this.isDelivering) return
+    this.isDelivering = true
+    while (this.#busyHandlersLeft > 0) {
+      const next = this.remaining.find(
+        ({ address }) => this.#deps.canDeliver(address) || !this.#unclaimed?.has(address),
+      )
+      if (next === undefined || !this.#deps.canDeliver(next.address)) break
+      this.remaining.splice(this.remaining.indexOf(next), 1)
+      const { isBusy } = this.#deps.deliver(next)
+      if (isBusy) this.#busyHandlersLeft--
+    }
+    this.isDelivering = false
+  }
+
+  /**
+   * Returns the addresses that nothing listens for, if their signals have held back one for a new handler. That shows
+   * only when the turn has ended, so the turn must then be taken again.
+   */
+  findUnclaimed(newHandlers: readonly string[], hasListener: (address: string) => boolean): string[] {
+    const addresses = this.remaining.map(({ address }) => address)
+    const isClaimed = (address: string) => newHandlers.includes(address) || hasListener(address)
+    const isObstacle = (address: string) => !isClaimed(address) && !this.#unclaimed?.has(address)
+    const next = addresses.findIndex(isClaimed)
+    const isHeldBack = next > 0 && newHandlers.includes(addresses[next]!) && addresses.slice(0, next).some(isObstacle)
+    return isHeldBack ? addresses.filter(isObstacle) : []
+  }
 }

@@ -6,17 +6,16 @@ import { messageOf } from '../../../model/entity/outcome.js'
 import { decode } from '../../../model/entity/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import { describeFailure } from '../../../model/workflow/errors/failure.js'
-import type { FunctionStart } from '../../../model/workflow/jobs/function-protocol.js'
+import type { ReplayStart } from '../../../model/workflow/jobs/function-protocol.js'
 import type { ReplayResult } from '../../../model/workflow/jobs/replay-results.js'
 import { PUBLISHED_MAX } from '../../../model/workflow/jobs/turn-limits.js'
 import type { Job } from '../../base/messages.js'
 import { valueScopeOf } from '../../storage/values/run-values.js'
 import { type FunctionHost, newExecutionFor } from './function-job.js'
-import { hiddenSignalFault } from './queued-signals.js'
 
 /** The result is meaningless if the worker has begun to drain meanwhile, because that ends its reads. */
 export async function replayForOwner(host: FunctionHost, task: TaskDefinition, job: Job): Promise<ReplayResult> {
-  const start = decode<FunctionStart>(job.args)
+  const start = decode<ReplayStart>(job.args)
   const journaled = newExecutionFor(host, task, job, start)
   const isWanted = () => !host.isDraining
   journaled.attach({
@@ -26,11 +25,10 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
     load: (reference) => host.values.loadDecoded(reference, valueScopeOf(job), isWanted),
     store: async () => {},
   })
-  let hiddenHandlers: string[] = []
+  let suspicions: string[] = []
   try {
     await journaled.catchUp(start.entries)
-    if (journaled.execution.fault === null) hiddenHandlers = await journaled.findHiddenHandlers()
-    journaled.execution.fault ??= hiddenSignalFault({ queued: start.queued, hidden: hiddenHandlers })
+    if (journaled.execution.fault === null) suspicions = await journaled.findSuspicions(start.stored)
   } catch (error) {
     journaled.execution.fault ??= { type: 'threw', error }
   }
@@ -45,7 +43,7 @@ export async function replayForOwner(host: FunctionHost, task: TaskDefinition, j
   return {
     type: 'replayed',
     oldPatches: patches.old,
-    hiddenHandlers,
+    suspicions,
     published: bytes <= PUBLISHED_MAX.bytes ? published : [],
     hasNewHandler: listeners.differenceTo(handlers.active).missing.length > 0,
   }

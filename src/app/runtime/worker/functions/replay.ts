@@ -5,16 +5,17 @@
  * has.
  */
 
+import { silentLogger } from '../../../../common/base/ports.js'
 import { isEqualValue } from '../../../model/entity/equality.js'
+import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
-import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
-import { type JournalEntry, validTurns } from '../../../model/workflow/rows/journal.js'
+import type { StoredValues } from '../../../model/workflow/jobs/function-protocol.js'
+import { type JournalEntry, messageNameOf, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue } from '../../../model/workflow/rows/large-values.js'
-import type { Ending, QueuedSignal } from '../../../model/workflow/state/run.js'
 import { divergence } from './divergence.js'
 import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
-import { messageNameOf } from './listeners.js'
-import { hiddenSignalFault, invalidSignalFault } from './queued-signals.js'
+import type { HandlerSpec } from './handlers.js'
+import { findMissingKey } from './missing-keys.js'
 
 /** A long replay lets the event loop run after this many turns. Otherwise its host would miss pings. */
 const TURNS_PER_SLICE = 200
@@ -52,8 +53,8 @@ export async function replayTurns(execution: Execution, turns: readonly JournalT
 export async function replay(call: FunctionCall, turns: readonly JournalTurn[], pause: Pause): Promise<Execution> {
   const execution = await replaySkippingRefusals(call, { turns, unmarkedPatches: [] }, pause)
   if (!mayReplayOtherwise(execution)) return execution
-  const { pending } = execution.patches
-  for (const unmarkedPatches of [...pending.map((name) => [name]), ...(pending.length > 1 ? [pending] : [])]) {
+  const { old } = execution.patches
+  for (const unmarkedPatches of [...old.map((name) => [name]), ...(old.length > 1 ? [old] : [])]) {
     const trial = await replaySkippingRefusals(call, { turns, unmarkedPatches }, pause)
     if (trial.fault === null) return trial
   }
@@ -61,10 +62,25 @@ export async function replay(call: FunctionCall, turns: readonly JournalTurn[], 
 }
 
 /**
- * Returns the addresses of the handlers that a run would have, had it not missed one of its patches. `execution` has
- * replayed `turns`. A signal for which the old path has waited is left out, because that path reads it.
+ * Describes what may be wrong with a run although `execution` has replayed its `turns`. These are guesses, so they must
+ * not affect the run.
  */
-export async function findHiddenHandlers(
+export async function findSuspicions(
+  call: FunctionCall,
+  replayed: { execution: Execution; turns: readonly JournalTurn[]; stored: StoredValues },
+  pause: Pause,
+): Promise<string[]> {
+  if (replayed.execution.ending !== null) return []
+  const missingKey = findMissingKey(call, replayed.turns, replayed.stored)
+  const hiddenHandlers = await findHiddenHandlers(call, replayed, pause)
+  return missingKey === undefined ? hiddenHandlers : [missingKey, ...hiddenHandlers]
+}
+
+/**
+ * Describes the handlers that a run would have, had it not missed one of its patches. A signal for which the old path
+ * has waited is left out, because that path reads it.
+ */
+async function findHiddenHandlers(
   call: FunctionCall,
   { execution, turns }: { execution: Execution; turns: readonly JournalTurn[] },
   pause: Pause,
@@ -73,17 +89,22 @@ export async function findHiddenHandlers(
   const known = new Set(steps.map(({ name }) => messageNameOf(name)))
   for (const { target } of execution.handlers.active) known.add(target)
   const hidden = new Set<string>()
-  for (const patch of execution.patches.pending) {
+  for (const patch of execution.patches.old) {
     // The trial may diverge. It has still set the handlers up to that point.
     const trial = await replaySkippingRefusals(call, { turns, unmarkedPatches: [patch] }, pause)
-    for (const spec of trial.handlers.active) if (!known.has(spec.target)) hidden.add(addressOfWait(spec))
+    for (const spec of trial.handlers.active) if (!known.has(spec.target)) hidden.add(describeHidden(spec))
   }
   return [...hidden].sort()
 }
 
+function describeHidden({ isUpdate, target }: HandlerSpec): string {
+  const problem = `the handler of the ${isUpdate ? 'update' : 'signal'} ${target} is behind a patch that is false in this run`
+  return `${problem}; a new handler needs no patch, so set it outside ctx.patched`
+}
+
 /** Whether `replay` might succeed where `replayTurns` has left this execution with a fault. */
 export function mayReplayOtherwise({ fault, patches }: Execution): boolean {
-  return fault?.outdatedRefusal !== undefined || (fault?.type === 'diverged' && patches.pending.length > 0)
+  return fault?.outdatedRefusal !== undefined || (fault?.type === 'diverged' && patches.old.length > 0)
 }
 
 /**
@@ -108,52 +129,40 @@ async function replaySkippingRefusals(
   }
 }
 
-/** Returns the fault with which the code fails to replay a journal or to receive the `queued` signals, or else null. */
-export async function replayJournal(
-  code: Pick<FunctionCall, 'handler' | 'schemas' | 'logger' | 'loadOutcome'>,
-  { workflow, id, input, inputOrigin, turns }: Journal,
-  pause: Pause,
-  queued: readonly QueuedSignal[] = [],
-): Promise<Fault | null> {
-  // The run's `onFailure` matters only for a turn that has ended with a failure.
-  const failsOnUncaught = turns.some(({ ending }) => ending === 'failed')
-  const call = { ...code, workflow, runId: id, input, inputOrigin, failsOnUncaught }
-  const execution = await replay(call, turns, pause)
-  if (execution.fault !== null || execution.ending !== null || queued.length === 0) return execution.fault
-  const hidden = await findHiddenHandlers(call, { execution, turns }, pause)
-  return hiddenSignalFault({ queued: queued.map(addressKey), hidden }) ?? invalidSignalFault(queued, code.schemas)
+/** Returns the call with which a function replays a journal outside a host. */
+export function callFor({ handler, runSchemas, inputMigrations }: TaskDefinition, journal: Journal): FunctionCall {
+  const { workflow, id, input, inputVersion, round, turns } = journal
+  return {
+    handler,
+    workflow,
+    runId: id,
+    input,
+    inputVersion,
+    migrations: inputMigrations,
+    isContinued: round > 0,
+    // The run's `onFailure` matters only for a turn that has ended with a failure.
+    failsOnUncaught: turns.some(({ ending }) => ending === 'failed'),
+    logger: silentLogger,
+    schemas: runSchemas,
+  }
 }
 
 /** Replays all turns up to the function's end, and returns a fault unless it ends with the same value. */
 export async function verifyEnding(
   call: FunctionCall,
-  { turns, ending }: { turns: readonly JournalTurn[]; ending: Ending },
+  { turns, comparedEnding }: { turns: readonly JournalTurn[]; comparedEnding: unknown },
   pause: Pause,
 ): Promise<Fault | null> {
   const replays = Math.min(VERIFICATION_MAX.replays, Math.ceil(VERIFICATION_MAX.turns / turns.length))
   for (let count = 0; count < replays; count++) {
     const execution = await replay(call, turns, pause)
     if (execution.fault !== null) return execution.fault
-    if (isEqualValue(execution.ending?.value, ending.value)) continue
+    if (isEqualValue(execution.comparedEnding, comparedEnding)) continue
     const causes = 'the time, a random value or a variable that a step has assigned'
     const message = divergence(turns.at(-1)!, `a replay returns another value, which may depend on ${causes}`)
     return { type: 'diverged', error: faultError('DivergenceError', message) }
   }
   return null
-}
-
-/** Whether the function would have ended in the same way, had its late listeners received nothing (decision 0225). */
-export async function ignoresLateSignals(
-  call: FunctionCall,
-  { execution, turns }: { execution: Execution; turns: readonly JournalTurn[] },
-  pause: Pause,
-): Promise<boolean> {
-  const withoutSignals = turns.map((turn) => {
-    const { outcome, ...withoutOutcome } = turn
-    return outcome !== undefined && execution.lateListeners.has(outcome.step) ? withoutOutcome : turn
-  })
-  const { fault, ending } = await replay(call, withoutSignals, pause)
-  return fault === null && ending !== null && isEqualValue(ending.value, execution.ending?.value)
 }
 
 /**
@@ -174,7 +183,8 @@ export async function repairOf(
   const [withdraws, delivery] = turns.find(([, turn]) => turn.outcome?.step === step) ?? []
   // If that turn was never committed, there is nothing to withdraw.
   if (withdraws === undefined || delivery === undefined) return { step }
-  if (delivery.steps.length > 0 || delivery.cancels || delivery.closes || delivery.rejects) return null
+  if (delivery.steps.length > 0 || delivery.signals || delivery.cancels || delivery.closes || delivery.rejects)
+    return null
   const others = turns.filter(([index]) => index !== withdraws).map(([, turn]) => turn)
   const trial = await replay(call, others, pause)
   return trial.fault === null ? { step, withdraws } : null

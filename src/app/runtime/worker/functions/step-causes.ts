@@ -1,9 +1,9 @@
 import type { JournalOutcome } from '../../../model/workflow/api/types.js'
 import type { ReadyOutcome } from '../../../model/workflow/jobs/function-protocol.js'
 import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/state/digest.js'
+import { hashOf } from '../../../model/workflow/state/value-hash.js'
 import { isGeneratedChildId } from '../../../model/workflow/steps/children.js'
 import { type Reaction, shareOneJoin } from './step-promise.js'
-import { hashOf } from './value-hash.js'
 
 /** About what an entry of a `Map` with a short key takes in memory. */
 const ENTRY_BYTES = 80

@@ -1,13 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { z } from 'zod'
-import {
-  fn,
-  RejectedError,
-  type Run,
-  type RunGraph,
-  type WorkflowContext,
-  workflow,
-} from '../../../../../src/app/index.js'
+import { RejectedError, type Run, type RunGraph, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
 import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../fixtures.js'
@@ -71,14 +63,17 @@ describe('a new handler', () => {
       expect(graph).toMatchObject({ status: 'running', published: { isPaused: true } })
     }))
 
-  it('that a patch hides from a run refuses its signals, until the patch is removed as the error says', () =>
+  it('that a patch hides from a run is reported, and gets its signals once the patch is removed', () =>
     withPlan(nothing, async ({ run, cluster, deploy, billed }) => {
-      await deploy((ctx, account) => ctx.patched('pause') && pausable(ctx, account))
-      await graphWhen(cluster, run, ({ status, warnings }) => warnings !== undefined || status !== 'running')
-      expect(await errorOf(run.signal('pause'))).toMatch(/^NOT_WAITING.*signal pause is behind a patch.*outside/)
-      await deploy(pausable)
-      await cluster.clock.sleep('2s')
+      await deploy((ctx, account) => ctx.patched('pause', ctx.runId) && pausable(ctx, account))
+      const graph = await graphWhen(
+        cluster,
+        run,
+        ({ status, warnings }) => warnings !== undefined || status !== 'running',
+      )
+      expect(String(graph.warnings)).toMatch(/signal pause is behind a patch.*outside/)
       await run.signal('pause')
+      await deploy(pausable)
       expect(await billed()).toBe(0)
     }))
 
@@ -139,12 +134,12 @@ describe('a refused update', () => {
   })
 
   const quotedOf =
-    (seatsMax: (ctx: WorkflowContext) => number): Setup =>
+    (seatsMax: (ctx: WorkflowContext, seats: number) => number): Setup =>
     (ctx, account) =>
       ctx.onUpdate('seats', async (seats: number) => {
         await ctx.step('quote', () => {})
         await ctx.step('approve', () => {})
-        if (seats > seatsMax(ctx)) throw new RejectedError('TOO_MANY')
+        if (seats > seatsMax(ctx, seats)) throw new RejectedError('TOO_MANY')
         account.seats = seats
       })
 
@@ -155,7 +150,7 @@ describe('a refused update', () => {
         await errorOf(run.update('seats', 20))
         const error = await errorOf(checkReplay(planOf(quotedOf(() => 50)), await run.journal()))
         expect(error).toMatch(/rejection of the update seats.*ctx.patched/)
-        await deploy(quotedOf((ctx) => (ctx.patched('more seats') ? 50 : 10)))
+        await deploy(quotedOf((ctx, seats) => (ctx.patched('more seats', seats) ? 50 : 10)))
         await run.update('seats', 30)
         expect(await billed()).toBe(30)
       },
@@ -245,90 +240,13 @@ describe('a rollback heals, without a retry, a run that is stuck in its first tu
 
   it('under the version into which it has continued', () => {
     const first = workflow('plan', { shards: 1 }, async (ctx, isLast: boolean) => isLast || ctx.continueAsNew(true))
-    const second = workflow('plan', { shards: 1, version: 2 }, async () => broken())
+    const second = workflow('plan', { shards: 1, version: 2, migrations: { 1: () => false } }, async () => broken())
     return withHost([ownerOf(first)], async ({ app, cluster, hosts }) => {
       const run = await app.start(first, false)
       await hosts[0]!.restart({ modules: [first, second] })
       await graphWhen(cluster, run, isStuck)
       await hosts[0]!.restart({ modules: [first] })
       expect(await graphWhen(cluster, run, isCompleted)).toMatchObject({ result: true, version: 1 })
-    })
-  })
-})
-
-describe('a schema', () => {
-  const price = z.string().transform(Number)
-  const seats = z.number().default(1)
-
-  it('of a new version adds its defaults to the next round, and transforms nothing twice', () => {
-    const Old = z.object({ price, cents: z.number().transform((dollars) => 100 * dollars) })
-    const first = workflow('order', { input: Old }, async (ctx, order) => {
-      await ctx.waitForSignal('go')
-      return ctx.continueAsNew(order)
-    })
-    const second = workflow('order', { version: 2, input: Old.extend({ seats }) }, async (_, order) => order)
-    return withHost([first], async ({ app, hosts }) => {
-      const run = await app.start(first, { price: '3', cents: 2 })
-      await hosts[0]!.restart({ modules: [first, second] })
-      await run.signal('go')
-      expect(await run.result()).toEqual({ price: 3, cents: 200, seats: 1 })
-    })
-  })
-
-  it('keeps an invalid input of continueAsNew from being committed, so that a fix heals the run', () => {
-    const orderOf = (next: number) =>
-      workflow('order', { input: z.number() }, async (ctx, n) => (n === 0 ? ctx.continueAsNew(next) : n))
-    return withHost([orderOf(Number.NaN)], async ({ app, hosts }) => {
-      const run = await app.start('order', 0)
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*ctx.continueAsNew: the input is invalid/)
-      await hosts[0]!.restart({ modules: [orderOf(7)] })
-      await run.retry()
-      expect(await run.result()).toBe(7)
-    })
-  })
-
-  it('lets later rounds keep a date that had to be in the future at the start', () =>
-    withHost([ownerOf(planOf(nothing))], async ({ app, cluster, addHost }) => {
-      const input = z.object({ startsAt: z.number(), round: z.number() })
-      const future = input.refine(({ startsAt }) => startsAt > Date.now())
-      const plan = workflow('plan', { shards: 1, input: future }, async (ctx, { startsAt, round }) => {
-        await ctx.sleep('month', '10m')
-        return round === 2 ? 'ended' : ctx.continueAsNew({ startsAt, round: round + 1 })
-      })
-      // The owner has no schema, because it would read the real clock.
-      await addHost([workerOf(plan)])
-      const run = await app.start('plan', { startsAt: cluster.clock.now() + 60_000, round: 0 })
-      for (let round = 0; round < 3; round++) await cluster.clock.sleep('2s').then(() => cluster.skip('10m'))
-      expect(await run.result()).toBe('ended')
-    }))
-
-  it("of a child's output applies to a result that an earlier release has stored", () => {
-    const releaseOf = (output: z.ZodType) => {
-      const quote = workflow('quote', { shards: 1, output }, async () => ({}))
-      const order = workflow('order', { shards: 1 }, async (ctx) => {
-        const results = [await ctx.child(quote, undefined), ...(await ctx.map(quote, [undefined]))]
-        await ctx.waitForSignal('go')
-        return results
-      })
-      return [order, quote] as const
-    }
-    return withHost(releaseOf(z.object({})), async ({ app, cluster, hosts }) => {
-      const run = await app.start('order')
-      await graphWhen(cluster, run, hasStep('go'))
-      const [stricter] = releaseOf(z.object({ seats: z.number() }))
-      expect(await errorOf(checkReplay(stricter, await run.journal()))).toMatch(/result of quote is invalid.*default$/)
-      await hosts[0]!.restart({ modules: releaseOf(z.object({ seats })) })
-      await run.signal('go')
-      expect(await run.result()).toEqual([{ seats: 1 }, { seats: 1 }])
-    })
-  })
-
-  it('of an fn applies to an input that an earlier release has queued', () => {
-    const echoOf = (input: z.ZodType) => fn('echo', { shards: 1, input }, (_, order) => order)
-    return withHost([ownerOf(echoOf(z.object({})))], async ({ app, addHost }) => {
-      const run = await app.start('echo', {})
-      await addHost([workerOf(echoOf(z.object({ seats })))])
-      expect(await run.result()).toEqual({ seats: 1 })
     })
   })
 })

@@ -12,7 +12,7 @@ const STATE = { rate: 2, rounds: 0, seats: 5, refusals: 1, tips: 1_000, count: 4
 
 const RELEASES = [
   ['the same code', false, { ...STATE, isPaused: false }],
-  ['changed code', true, { ...STATE, isPaused: true, extra: 3 }],
+  ['changed code', true, { ...STATE, isPaused: true }],
 ] as const
 
 async function finishRuns(app: App): Promise<unknown[]> {
@@ -41,9 +41,9 @@ it.each(CASES)('the runs that %s has left open finish correctly under %s', (rele
     // The first client has the same id as in that simulation, so its calls would look like retries.
     const app = await cluster.app({ name: 'test' })
     expect(await finishRuns(app)).toEqual([expected, expected])
-    // 0.4.0 would misread the new turns, and refuses any other format than its own.
+    // 0.5.0 would misread the new turns, and refuses a later format than its own.
     const { tail } = await readTail(db, { shard: { app: 'test', type: 'plan', number: 0 }, id: 'round-0' })
-    expect(tail?.snapshot.schemaVersion).toBeGreaterThan(5)
+    expect(tail?.snapshot.schemaVersion).toBeGreaterThan(6)
   }),
 )
 

@@ -34,7 +34,7 @@ export function planOf({ isChanged }: { isChanged: boolean }) {
     // The listeners before it have used up the first names.
     state.tips += await ctx.waitForSignal('tip')
     ctx.onSignal('tip', (tip) => (state.tips += tip))
-    if (ctx.patched('fee')) state.fees = await ctx.step('fee', () => 5)
+    if (ctx.patched('fee', ctx.runId)) state.fees = await ctx.step('fee', () => 5)
     await ctx.waitForSignal('end')
     return { ...order, ...state }
   })

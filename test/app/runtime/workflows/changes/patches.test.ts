@@ -7,37 +7,39 @@ import { silentLogger } from '../../../../../src/common/base/ports.js'
 
 type Program = (ctx: WorkflowContext) => Promise<unknown>
 
-const HELD_BACK = /^the patch \w+ is still false in a loop/
 const ITEMS = [1, 2, 3, 4]
 const work = (ctx: WorkflowContext, name: string) => ctx.step(name, () => {})
 
+function callOf(program: Program) {
+  const handler = program as (ctx: unknown) => unknown
+  return { handler, workflow: 'w', runId: 'r', input: null, failsOnUncaught: false, logger: silentLogger }
+}
+
 /**
- * Runs a program with every patch false for some turns, as older code would, and then with real patches. Each turn
- * follows a replay, and the oldest open step ends first. Returns the steps that it has asked for.
+ * Runs a program with every patch false in some turns, as older code would, and with real patches in the others. Each
+ * turn follows a replay, and the oldest open step ends first. Returns the steps that it has asked for.
  */
-async function deployAfter(oldTurns: number, program: Program) {
+async function runWith(isOld: (turn: number) => boolean, program: Program) {
   const turns: JournalTurn[] = []
   const open: string[] = []
-  const warnings: string[] = []
   const old: Program = (ctx) => program(Object.create(ctx, { patched: { value: () => false } }))
   while (turns.at(-1)?.ending === undefined) {
-    const handler = (turns.length < oldTurns ? old : program) as (ctx: unknown) => unknown
-    const call = { handler, workflow: 'w', runId: 'r', input: null, failsOnUncaught: false, logger: silentLogger }
-    const execution = await replay(call, turns, async () => {})
+    const execution = await replay(callOf(isOld(turns.length) ? old : program), turns, async () => {})
     const outcome = turns.length === 0 ? undefined : { step: open.shift()!, bytes: 0 }
     const actions = await execution.takeTurn(0, outcome)
     if (execution.fault !== null) throw execution.fault.error
     turns.push({ ...journalTurnOf(0, actions), ...(outcome && { outcome }) })
     open.push(...actions.steps.filter(({ spec }) => spec.type !== 'signal').map(({ name }) => name))
-    warnings.push(...(actions.warnings ?? []))
   }
-  return { steps: turns.flatMap(({ steps }) => steps.map(({ name }) => name)), turnCount: turns.length, warnings }
+  return { steps: turns.flatMap(({ steps }) => steps.map(({ name }) => name)), turnCount: turns.length }
 }
 
+const deployAfter = (oldTurns: number, program: Program) => runWith((turn) => turn < oldTurns, program)
+
 async function billMonth(ctx: WorkflowContext, month: number) {
-  if (ctx.patched('early')) await work(ctx, `new ${month}`)
+  if (ctx.patched('early', month)) await work(ctx, `new ${month}`)
   await ctx.sleep('month', '30d')
-  if (!ctx.patched('early')) await work(ctx, `old ${month}`)
+  if (!ctx.patched('early', month)) await work(ctx, `old ${month}`)
 }
 
 async function billAll(ctx: WorkflowContext) {
@@ -50,9 +52,9 @@ const LOOPS: [string, Program][] = [
     'a loop',
     async (ctx) => {
       for (const month of ITEMS) {
-        if (ctx.patched('early')) await work(ctx, `new ${month}`)
+        if (ctx.patched('early', month)) await work(ctx, `new ${month}`)
         await ctx.sleep('month', '30d')
-        if (!ctx.patched('early')) await work(ctx, `old ${month}`)
+        if (!ctx.patched('early', month)) await work(ctx, `old ${month}`)
       }
     },
   ],
@@ -60,20 +62,20 @@ const LOOPS: [string, Program][] = [
     'a loop whose last place shares a turn with its first',
     async (ctx) => {
       for (const month of ITEMS) {
-        if (!ctx.patched('late')) await work(ctx, `old ${month}`)
+        if (!ctx.patched('late', month)) await work(ctx, `old ${month}`)
         await ctx.sleep('month', '30d')
-        if (ctx.patched('late')) await work(ctx, `new ${month}`)
+        if (ctx.patched('late', month)) await work(ctx, `new ${month}`)
       }
     },
   ],
   [
     'a loop that asks through a wrapper',
     async (ctx) => {
-      const isEarly = () => ctx.patched('early')
+      const isEarly = (month: number) => ctx.patched('early', month)
       for (const month of ITEMS) {
-        if (isEarly()) await work(ctx, `new ${month}`)
+        if (isEarly(month)) await work(ctx, `new ${month}`)
         await ctx.sleep('month', '30d')
-        if (!isEarly()) await work(ctx, `old ${month}`)
+        if (!isEarly(month)) await work(ctx, `old ${month}`)
       }
     },
   ],
@@ -82,7 +84,7 @@ const LOOPS: [string, Program][] = [
     async (ctx) => {
       const mail = async (isEarly: boolean, month: number) => {
         await work(ctx, 'load')
-        if (ctx.patched('early') === isEarly) await work(ctx, `${isEarly ? 'new' : 'old'} ${month}`)
+        if (ctx.patched('early', month) === isEarly) await work(ctx, `${isEarly ? 'new' : 'old'} ${month}`)
       }
       for (const month of ITEMS) {
         await ctx.race(() => mail(true, month))
@@ -115,21 +117,21 @@ function eventLoop(events: readonly number[]): Program {
   return async (ctx) => {
     for (const event of events) {
       await work(ctx, 'receive')
-      if (event > 0 && ctx.patched('early')) await work(ctx, `new ${event}`)
-      if (event < 0 && !ctx.patched('early')) await work(ctx, `old ${-event}`)
+      if (event > 0 && ctx.patched('early', event)) await work(ctx, `new ${event}`)
+      if (event < 0 && !ctx.patched('early', -event)) await work(ctx, `old ${-event}`)
     }
   }
 }
 
-/** In these, a run that has begun under the old code cannot always tell when the patch is safe. */
+/** In these, the work for one item overlaps with that for another. */
 const OVERLAPPING: [string, Program][] = [
   [
     'a loop whose first iteration skips the first place',
     async (ctx) => {
       for (const month of [0, ...ITEMS]) {
-        if (month > 0 && ctx.patched('early')) await work(ctx, `new ${month}`)
+        if (month > 0 && ctx.patched('early', month)) await work(ctx, `new ${month}`)
         if (month > 0) await ctx.sleep('month', '30d')
-        if (!ctx.patched('early') && month > 0) await work(ctx, `old ${month}`)
+        if (!ctx.patched('early', month) && month > 0) await work(ctx, `old ${month}`)
       }
     },
   ],
@@ -138,9 +140,9 @@ const OVERLAPPING: [string, Program][] = [
     'a loop in which it has moved to the next iteration',
     async (ctx) => {
       for (const month of [...ITEMS, 5]) {
-        if (month > 1 && ctx.patched('late')) await work(ctx, `new ${month - 1}`)
+        if (month > 1 && ctx.patched('late', month - 1)) await work(ctx, `new ${month - 1}`)
         await ctx.sleep('month', '30d')
-        if (month < 5 && !ctx.patched('late')) await work(ctx, `old ${month}`)
+        if (month < 5 && !ctx.patched('late', month)) await work(ctx, `old ${month}`)
       }
     },
   ],
@@ -151,7 +153,7 @@ const OVERLAPPING: [string, Program][] = [
       const produce = async () => {
         for (const item of ITEMS) {
           await work(ctx, 'fetch')
-          if (ctx.patched('early')) await work(ctx, `new ${item}`)
+          if (ctx.patched('early', item)) await work(ctx, `new ${item}`)
           produced = item
         }
       }
@@ -160,7 +162,7 @@ const OVERLAPPING: [string, Program][] = [
           do await work(ctx, 'poll')
           while (produced < item)
           await work(ctx, 'pack')
-          if (!ctx.patched('early')) await work(ctx, `old ${item}`)
+          if (!ctx.patched('early', item)) await work(ctx, `old ${item}`)
         }
       }
       await Promise.all([produce(), consume()])
@@ -170,8 +172,8 @@ const OVERLAPPING: [string, Program][] = [
     'an inner loop',
     async (ctx) => {
       for (const batch of [ITEMS.slice(0, 2), ITEMS.slice(2)]) {
-        for (const item of batch) await work(ctx, ctx.patched('early') ? `new ${item}` : 'pick')
-        for (const item of batch) await work(ctx, ctx.patched('early') ? 'pack' : `old ${item}`)
+        for (const item of batch) await work(ctx, ctx.patched('early', item) ? `new ${item}` : 'pick')
+        for (const item of batch) await work(ctx, ctx.patched('early', item) ? 'pack' : `old ${item}`)
       }
     },
   ],
@@ -180,9 +182,9 @@ const OVERLAPPING: [string, Program][] = [
     async (ctx) => {
       for (const item of ITEMS) {
         await work(ctx, 'pick')
-        if (ctx.patched('early')) await work(ctx, `new ${item}`)
+        if (ctx.patched('early', item)) await work(ctx, `new ${item}`)
       }
-      for (const item of ITEMS) if (!ctx.patched('early')) await work(ctx, `old ${item}`)
+      for (const item of ITEMS) if (!ctx.patched('early', item)) await work(ctx, `old ${item}`)
     },
   ],
   [
@@ -213,49 +215,68 @@ describe('a step that has moved under a patch', () => {
   it.each([...LOOPS, ...OVERLAPPING])('runs once for each item of %s, whenever it is deployed', async (_, program) => {
     const { turnCount } = await deployAfter(0, program)
     for (let oldTurns = 0; oldTurns <= turnCount; oldTurns++) {
-      const { steps, warnings } = await deployAfter(oldTurns, program)
+      const { steps } = await deployAfter(oldTurns, program)
       const items = steps.flatMap((step) => /^(?:new|old) (\d)/.exec(step)?.[1] ?? []).map(Number)
-      const others = warnings.filter((warning) => !HELD_BACK.test(warning))
-      expect({ oldTurns, items: items.sort(), others }).toEqual({ oldTurns, items: ITEMS, others: [] })
+      expect({ oldTurns, items: items.sort() }).toEqual({ oldTurns, items: ITEMS })
     }
   })
 
   it.each(LOOPS)('reaches the next iteration of %s', async (name, program) => {
     // The helper asks for the patch only after a step.
-    const { steps, warnings } = await deployAfter(name.includes('twice') ? 2 : 1, program)
-    expect(warnings).toEqual([])
+    const { steps } = await deployAfter(name.includes('twice') ? 2 : 1, program)
     expect(steps.filter((step) => /^(new|old)/.test(step))).toEqual(['old 1', 'new 2', 'new 3', 'new 4'])
   })
+})
 
-  it.each<[string, Program]>([
-    ['a branch that it never takes', eventLoop(ITEMS)],
-    [
-      'a place before the loop',
-      async (ctx) => {
-        await work(ctx, ctx.patched('early') ? 'prepare' : 'begin')
-        for (const item of ITEMS) await work(ctx, ctx.patched('early') ? `new ${item}` : `old ${item}`)
-      },
-    ],
-    [
-      'a wait that stays open',
-      async (ctx) => {
-        for (const item of ITEMS) {
-          const step = work(ctx, ctx.patched('early') ? `new ${item}` : `old ${item}`)
-          await Promise.race([step, ctx.waitForSignal(`skip-${item}`)])
-        }
-      },
-    ],
-  ])('gives the run one warning if %s keeps it from a loop', async (_, program) => {
-    const { warnings } = await deployAfter(2, program)
-    expect(warnings).toEqual([expect.stringMatching(HELD_BACK)])
+describe('a patch', () => {
+  const pay = (ctx: WorkflowContext, phase: string) =>
+    work(ctx, `${phase} at ${ctx.patched('provider', ctx.runId) ? 'new' : 'old'}`)
+
+  it.each<[string, (ctx: WorkflowContext, phase: string) => Promise<unknown>]>([
+    ['returns its step', (ctx, phase) => work(ctx, 'load').then(() => pay(ctx, phase))],
+    ['awaits its step', async (ctx, phase) => await work(ctx, 'load').then(async () => await pay(ctx, phase))],
+  ])('has one answer in both calls of a helper that %s', async (_, helper) => {
+    const { steps } = await deployAfter(2, (ctx) => helper(ctx, 'authorize').then(() => helper(ctx, 'capture')))
+    expect(steps).toEqual(['load', 'authorize at old', 'load#2', 'capture at old'])
   })
 
-  it('stops the run if a helper has hidden its second place until the patch was true', async () => {
-    const finish = async (ctx: WorkflowContext) => ctx.patched('early') || work(ctx, 'old')
-    const deploy = deployAfter(1, async (ctx) => {
-      for (const item of ITEMS) await work(ctx, ctx.patched('early') ? `new ${item}` : 'pick')
-      await finish(ctx)
-    })
-    await expect(deploy).rejects.toThrow(/the patch early became true in a loop.*another place/)
+  it('stays false for a subject that older code has begun during a rollback', async () => {
+    let answers: boolean[] = []
+    await runWith(
+      (turn) => turn === 1,
+      async (ctx) => {
+        answers = []
+        for (const item of ITEMS) {
+          answers.push(ctx.patched('provider', item))
+          await work(ctx, 'pay')
+        }
+      },
+    )
+    expect(answers).toEqual([true, false, true, true])
+  })
+
+  it.each([undefined, null, Number.NaN, { id: 1 }])('refuses the subject %o', async (subject) => {
+    const run = deployAfter(0, async (ctx) => ctx.patched('provider', subject as never))
+    await expect(run).rejects.toThrow(/the subject.*ctx.runId/)
+  })
+
+  it.each([
+    ['fee', [false, true, true, true]],
+    ['fee#2', [false, false, true, true]],
+  ])('keeps the answers of a turn that 0.5.0 has marked with %s', async (mark, expected) => {
+    const answers: boolean[] = []
+    const handler: Program = async (ctx) => {
+      for (const step of ['a', undefined, 'b', 'c']) {
+        answers.push(ctx.patched('fee', ctx.runId))
+        if (step !== undefined) await work(ctx, step)
+      }
+    }
+    const turns: JournalTurn[] = [
+      { at: 0, steps: [{ name: 'a', type: 'step' }] },
+      { at: 0, outcome: { step: 'a', bytes: 0 }, steps: [{ name: 'b', type: 'step' }], patches: [mark] },
+      { at: 0, outcome: { step: 'b', bytes: 0 }, steps: [{ name: 'c', type: 'step' }] },
+    ]
+    await replay(callOf(handler), turns, async () => {})
+    expect(answers).toEqual(expected)
   })
 })

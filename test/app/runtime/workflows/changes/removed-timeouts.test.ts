@@ -22,7 +22,7 @@ it.each<[string, Wait]>([
     await cluster.clock.sleep('1s')
     await hosts[0]!.restart({ modules: [claimOf(wait, () => false)] })
     expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^STUCK.*has timed out.*ctx.patched/)
-    await hosts[0]!.restart({ modules: [claimOf(wait, (ctx) => !ctx.patched('no expiry'))] })
+    await hosts[0]!.restart({ modules: [claimOf(wait, (ctx) => !ctx.patched('no expiry', ctx.runId))] })
     expect((await graphWhen(cluster, run, ({ status }) => status === 'completed')).result).toBe('expired')
   }),
 )

@@ -12,7 +12,7 @@ const cents = z.number().transform((dollars) => 100 * dollars)
 const Old = z.object({ price: cents })
 const New = Old.extend({ seats: z.number().default(1) })
 
-it('a successor gets its input and signals with new defaults, and transformed once', () => {
+it('a successor parses its own input, and keeps the signals as its version has parsed them', () => {
   const orderOf = (schema: z.ZodType) =>
     workflow('order', { shards: 1, input: schema, signals: { item: schema, end: z.void() } }, async (ctx, input) => {
       const item = await ctx.waitForSignal('item')
@@ -28,7 +28,7 @@ it('a successor gets its input and signals with new defaults, and transformed on
       await app.getRun('order', 'a').signal('end')
       await cluster.clock.sleep('2s')
     }
-    const prices = [500, 100, 500, 200].map((price) => ({ price, seats: 1 }))
+    const prices = [{ price: 500 }, { price: 100 }, { price: 500, seats: 1 }, { price: 200 }]
     expect(await app.entity(Ledger, 'ann').query('entries')).toEqual(prices)
   })
 })
@@ -53,7 +53,7 @@ it('a handler that a deploy has added gets a signal ahead of the timeout on whic
   })
 })
 
-it('a restart delivers a signal again with new defaults, and transformed once', () => {
+it('a restart delivers a signal again as it was first parsed', () => {
   const orderOf = (item: z.ZodType) =>
     workflow('order', { shards: 1, signals: { item } }, async (ctx) => {
       const received = await ctx.waitForSignal('item')
@@ -66,7 +66,7 @@ it('a restart delivers a signal again with new defaults, and transformed once', 
     await run.result()
     await hosts[0]!.restart({ modules: [orderOf(New)] })
     await run.restart('note', { force: true })
-    expect(await run.result()).toEqual({ price: 200, seats: 1 })
+    expect(await run.result()).toEqual({ price: 200 })
   })
 })
 

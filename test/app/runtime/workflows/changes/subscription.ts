@@ -45,13 +45,10 @@ export interface Change {
   readonly seats?: { readonly old: number; readonly new: number }
   /** The advice that the plain change gets from the runs that it concerns. Without one, it must simply work. */
   readonly advice?: RegExp
-  /** A new version does not help, because the stored value goes on to the next round. */
-  readonly breaksNextRound?: true
 }
 
 export const PATCH_ADVICE = /roll it back or guard the change with ctx.patched/
 export const HANDLER_ADVICE = /Keep the handler/
-export const SCHEMA_ADVICE = /Roll back, or let the schema accept the stored value/
 
 /** What each month of each run has done. */
 export const ledger = new Map<string, string[]>()
@@ -71,11 +68,12 @@ const Account = z.object({ month: z.number(), lastMonth: z.number(), seats: z.nu
  * of its change. The signal `tick` stands for half a month, so that no time has to be simulated.
  */
 export function subscriptionOf(type: string, { schemas }: Change, release: Release, version = 1) {
-  const options = { shards: 1, version, input: Account, ...schemas?.(release) } as WorkflowOptions
+  const migrations = version === 1 ? {} : { 1: (account: Account) => account }
+  const options = { shards: 1, version, migrations, input: Account, ...schemas?.(release) } as WorkflowOptions
   return workflow(type, options, async (ctx, input) => {
     const change = CHANGES[Number.parseInt(ctx.runId, 10)]!
     const account = { ...(input as Account) }
-    const isNew = () => (release === 'guarded' ? ctx.patched('change') : release === 'plain')
+    const isNew = () => (release === 'guarded' ? ctx.patched('change', account.month) : release === 'plain')
     const partsOf = (half: 0 | 1) => change.halves?.[isNew() ? 'new' : 'old'][half] ?? []
     change.listen?.({ ctx, account, release, isNew })
     if (account.month === 0) await ctx.waitForSignal('tick')
@@ -175,43 +173,36 @@ function handlerChangesOf(noun: string, method: 'onSignal' | 'onUpdate'): Change
 }
 
 const Seats = z.object({ seats: z.number() })
-const extraOf = (release: Release, isRequired: boolean) =>
-  release === 'old' ? {} : { extra: isRequired && release === 'plain' ? z.number() : z.number().default(2) }
+const extraOf = (release: Release) => (release === 'old' ? {} : { extra: z.number().optional() })
 
-function fieldChangesOf(field: string, isRequired: boolean): Change[] {
-  const refused = isRequired && { advice: SCHEMA_ADVICE }
+function fieldChanges(): Change[] {
   const listen =
     (method: 'onSignal' | 'onUpdate') =>
     ({ ctx, account }: Scene) =>
       ctx[method]('seats', (data: { seats: number; extra?: number }) => {
         account.seats = data.seats + (data.extra ?? 0)
       })
-  const data = isRequired ? { seats: 5, extra: 2 } : { seats: 5 }
+  const data = { seats: 5, extra: 2 }
   return [
     {
-      name: `add ${field} to the input`,
-      schemas: (release) => ({ input: Account.extend(extraOf(release, isRequired)) }),
-      seats: { old: 1, new: 3 },
-      ...refused,
-      ...(isRequired && { breaksNextRound: true }),
+      name: 'add an optional field to the input',
+      schemas: (release) => ({ input: Account.extend(extraOf(release)) }),
     },
     {
-      name: `add ${field} to a signal`,
-      schemas: (release) => ({ signals: { tick: z.void(), seats: Seats.extend(extraOf(release, isRequired)) } }),
+      name: 'add an optional field to a signal',
+      schemas: (release) => ({ signals: { tick: z.void(), seats: Seats.extend(extraOf(release)) } }),
       listen: listen('onSignal'),
       before: signal('seats', { seats: 5 }),
       after: signal('seats', data),
       seats: { old: 5, new: 7 },
-      ...refused,
     },
     {
-      name: `add ${field} to an update`,
-      schemas: (release) => ({ updates: { seats: { input: Seats.extend(extraOf(release, isRequired)) } } }),
+      name: 'add an optional field to an update',
+      schemas: (release) => ({ updates: { seats: { input: Seats.extend(extraOf(release)) } } }),
       listen: listen('onUpdate'),
       before: (run) => run.update('seats', { seats: 5 }),
       after: async (run) => void run.update('seats', data).catch(() => {}),
       seats: { old: 5, new: 7 },
-      ...refused,
     },
   ]
 }
@@ -247,19 +238,9 @@ export const CHANGES: readonly Change[] = [
     seats: { old: 20, new: 20 },
     advice: PATCH_ADVICE,
   },
-  ...fieldChangesOf('a field with a default', false),
-  ...fieldChangesOf('a required field', true),
+  ...fieldChanges(),
   {
     name: 'remove a field from the input',
     schemas: (release) => ({ input: release === 'old' ? Account.extend({ plan: z.string().default('a') }) : Account }),
-  },
-  {
-    name: 'retype a field of the input',
-    schemas: (release) => {
-      const plan = { old: z.number().default(1), plain: z.string(), guarded: z.coerce.string().default('1') }[release]
-      return { input: Account.extend({ plan }) }
-    },
-    advice: SCHEMA_ADVICE,
-    breaksNextRound: true,
   },
 ]

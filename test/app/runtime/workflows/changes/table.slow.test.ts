@@ -48,7 +48,7 @@ function codeOf({ change, way, type }: Cell, stage: Stage): object[] {
   const old = subscriptionOf(type, change, 'old')
   if (stage === 'old') return [old]
   if (way !== 'version') return [subscriptionOf(type, change, stage === 'changed' ? way : 'guarded')]
-  return [old, subscriptionOf(type, change, stage === 'advised' && change.breaksNextRound ? 'guarded' : 'plain', 2)]
+  return [old, subscriptionOf(type, change, 'plain', 2)]
 }
 
 function modulesOf(stage: Stage): object[] {
@@ -85,11 +85,14 @@ async function goThroughDeploys({ app, cluster, hosts }: Scenario): Promise<void
   await noteErrors()
 
   await deploy('old')
-  await tick()
+  // A run of version 2 has no host now, so its sender has to wait for the next deploy.
+  const patient = await cluster.app({ name: 'test', timeout: '5m' })
+  const ticks = Promise.all(cells.map(({ type, id }) => patient.getRun(type, id).signal('tick')))
   await clock.sleep(HEALED_WITHIN)
   await noteErrors()
 
   await deploy('advised')
+  await ticks
   await clock.sleep(HEALED_WITHIN)
   await sendNewMessages()
   await forAll(async (run, cell) => {
@@ -101,7 +104,6 @@ async function goThroughDeploys({ app, cluster, hosts }: Scenario): Promise<void
 beforeAll(() => withHost(modulesOf('old'), goThroughDeploys, PRODUCTION), 300_000)
 
 function isRefused({ change, way, position }: Cell): boolean {
-  if (way === 'version') return change.breaksNextRound === true
   const isAhead = change.halves !== undefined && position === 'not-started'
   return way === 'plain' && change.advice !== undefined && !isAhead
 }

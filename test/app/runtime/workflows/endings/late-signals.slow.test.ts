@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { api, onChange, reindex } from '../../../../../docs/snippets/workflows/recipes.js'
 import { type WorkflowContext, workflow } from '../../../../../src/app/index.js'
-import { errorOf, upTo } from '../../entities/fixtures.js'
+import { upTo } from '../../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from '../fixtures.js'
 import { Ledger, shownSignalsOf } from './fixtures.js'
 
@@ -40,16 +41,6 @@ function withDebounce(finish: Finish, body: (fixture: Fixture) => Promise<void>)
 
 describe('the signals that a handler takes during a step', () => {
   it.each<[string, Finish]>([
-    ['returns after that step', mailAll],
-    ['returns a constant', (ctx, items) => ctx.child(mail, items).then(() => 'sent')],
-    [
-      'races that step against a deadline',
-      (ctx, items) =>
-        ctx.race(
-          () => ctx.child(mail, items),
-          () => ctx.sleep('deadline', '1h'),
-        ),
-    ],
     ['uses them in its next step', (ctx, items) => ctx.child(mail, []).then(() => ctx.child(mail, items))],
     [
       'goes on until it has none left',
@@ -75,77 +66,17 @@ describe('the signals that a handler takes during a step', () => {
   )
 
   it.each<[string, Finish]>([
-    ['its result', (ctx, items) => ctx.child(mail, items).then(() => items.length)],
-    [
-      'its decision to return',
-      async (ctx, items) => {
-        do await ctx.child(mail, items)
-        while (!items.includes(2))
-      },
-    ],
-  ])('are listed and not passed on, if the function has used them for %s', (_, finish) =>
+    ['returns after that step', mailAll],
+    ['uses them for its result', (ctx, items) => ctx.child(mail, items).then(() => items.length)],
+    ['takes only further steps', (ctx, items) => ctx.child(mail, items).then(() => ctx.child(mail, []))],
+  ])('are read, and give the run a warning, if the function %s', (_, finish) =>
     withDebounce(finish, async ({ app, send, mailed }) => {
-      await send(2)
-      expect([await mailed(), await shownSignalsOf(app.getRun('digest', 'ann'))]).toEqual([[1], [2]])
-    }),
-  )
-
-  it('are billed once by an inline step that reads them late', () => {
-    const billed: unknown[] = []
-    let release = () => {}
-    const released = new Promise<void>((resolve) => (release = resolve))
-    return withDebounce(
-      (ctx, items) => ctx.step('bill', () => released.then(() => void billed.push(...items))),
-      async ({ app, cluster, send, mailed }) => {
-        await send(2)
-        await cluster.clock.sleep('1s')
-        release()
-        await mailed()
-        expect(billed).toEqual([1, 2])
-        expect(String((await app.getRun('digest', 'ann').graph()).warnings)).toMatch(/item.*not passed on/)
-      },
-    )
-  })
-
-  it('are not passed on if an update may have returned them', () =>
-    withDebounce(
-      (ctx, items) => {
-        ctx.onUpdate('take', () => items.splice(0))
-        return ctx.child(mail, items.splice(0))
-      },
-      async ({ app, send, mailed }) => {
-        await send(2)
-        expect([await app.getRun('digest', 'ann').update('take'), await mailed()]).toEqual([[2], [1]])
-      },
-    ))
-
-  it('give the run a warning if only further steps follow, which may not use them', () =>
-    withDebounce(
-      (ctx, items) => ctx.child(mail, items).then(() => ctx.child(mail, [])),
-      async ({ app, send, mailed }) => {
-        await send(2)
-        await mailed()
-        const { warnings } = await app.getRun('digest', 'ann').graph()
-        expect(String(warnings)).toMatch(/item.*may have had no effect.*remove the handler/)
-      },
-    ))
-
-  it('are listed if the run is cancelled', () =>
-    withDebounce(mailAll, async ({ app, cluster, send, mailed }) => {
       const run = app.getRun('digest', 'ann')
       await send(2)
-      await cluster.clock.sleep('1s')
-      await run.cancel()
-      expect([await mailed(), await shownSignalsOf(run)]).toEqual([[], [2]])
-    }))
-
-  it('are refused once the run cannot keep more', () =>
-    withDebounce(mailAll, async ({ send, mailed }) => {
-      const errors: string[] = []
-      for (const _ of upTo(3)) errors.push(await errorOf(send('x'.repeat(45_000))))
-      expect(errors).toEqual(['no error', 'no error', expect.stringMatching(/^TOO_MANY_SIGNALS/)])
-      expect(await mailed()).toHaveLength(3)
-    }))
+      expect([await mailed(), await shownSignalsOf(run)]).toEqual([[1], []])
+      expect(String((await run.graph()).warnings)).toMatch(/item.*may have had no effect.*remove the handler/)
+    }),
+  )
 })
 
 it('signals that put off an ending keep their order, even if the wait of the first has just timed out', () => {
@@ -168,3 +99,27 @@ it('signals that put off an ending keep their order, even if the wait of the fir
   }
   return withHost([poll], sendDuringOutage, PRODUCTION)
 })
+
+it('the recipe for a debounce loses no change, whenever it comes and although its host restarts', () =>
+  withHost(
+    [reindex],
+    async ({ app, cluster: { clock }, hosts }) => {
+      const requests = new Set<string>()
+      vi.spyOn(api, 'post').mockImplementation(async (request) => {
+        requests.add(request)
+        await clock.sleep('2s')
+        return request
+      })
+      // The changes come around the timeout, during the last step, and around its end.
+      const pausesMs = [0, 1, 9_990, 9_995, 10_000, 10_005, 11_000, 1, 11_990, 12_000, 12_010, 11_000, 13_000]
+      for (const [page, pauseMs] of pausesMs.entries()) {
+        await clock.sleep(pauseMs)
+        await onChange(app, 'site', String(page))
+        if (page === 7) await hosts[0]!.restart()
+      }
+      await clock.sleep('1m')
+      expect(requests.size).toBeGreaterThan(3)
+      expect([...requests].join().replaceAll('index ', '')).toBe(upTo(pausesMs.length).join())
+    },
+    PRODUCTION,
+  ))

@@ -99,7 +99,7 @@ pattern('patching-api: only new runs take a patched path', async ({ app, host, p
   const server = await host(release(() => 'fax'))
   const old = await app.start('main')
   await pass(1)
-  await server.restart({ modules: [release((ctx) => (ctx.patched('mail') ? 'mail' : 'fax'))] })
+  await server.restart({ modules: [release((ctx) => (ctx.patched('mail', ctx.runId) ? 'mail' : 'fax'))] })
   expect(await old.result()).toBe('fax')
   const patched = await app.start('main')
   await pass(1)

@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto'
-import { encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { encodeRunValue } from '../rows/large-values.js'
+import { hashOfBytes } from './digest.js'
 
 /**
  * 11 characters are 66 bits. That is enough, because a hash is only compared with one other, and not with a whole set.
@@ -11,10 +11,8 @@ const HASH_LENGTH = 11
  * the journal, so the hash of a value must never change between releases.
  */
 export function hashOf(value: unknown): string {
-  return createHash('sha256')
-    .update(encodeRunValue('an argument', [withSortedKeys(value)], Number.POSITIVE_INFINITY))
-    .digest('base64url')
-    .slice(0, HASH_LENGTH)
+  const encoded = encodeRunValue('an argument', [withSortedKeys(value)], Number.POSITIVE_INFINITY)
+  return hashOfBytes(encoded).slice(0, HASH_LENGTH)
 }
 
 function withSortedKeys(value: unknown): unknown {

@@ -1,0 +1,90 @@
+/** Parses what is sent to a run. That happens once, with the schemas of the run's own version (decision 0186). */
+
+import { type Schema, ValidationError } from '../../../../common/base/schema.js'
+import { isEqualValue } from '../../entity/equality.js'
+import type { Outcome } from '../../entity/outcome.js'
+import { messageOf, RejectedError, rejectionOutcome, unwrapOutcome } from '../../entity/outcome.js'
+import { validate } from '../../entity/schema.js'
+import { expectDeclared, messageSchemaOf, type RunSchemas } from '../api/run-schemas.js'
+import { copyIntoRun } from '../graphs/builder.js'
+import { cloneRunValue, isLargeValue } from '../rows/large-values.js'
+import { type Address, isFinished, nodesOf, type QueuedSignal, type RunState } from './run.js'
+
+/** A signal or an update, as it was sent. */
+export interface SentMessage extends Address {
+  readonly data?: unknown
+}
+
+export type ParsedMessage = Pick<QueuedSignal, 'value' | 'isEmpty' | 'origin'>
+
+/** What a worker has made of a message: a `ParsedMessage` as the reply, or an error. */
+export type ParseOutcome = Outcome | { readonly issues: ValidationError['issues'] }
+
+/** What other hosts have made of the message in the current call. The command gets it as `Sender.driverData`. */
+export interface EarlierParses {
+  /** See `Call.checkedHash`. */
+  readonly checkedHash?: string | undefined
+  /** Set if this host lacks the run's version. */
+  readonly parsedByWorker?: ParseOutcome | undefined
+}
+
+/**
+ * Parses a message to a workflow function.
+ *
+ * @throws ValidationError, or RejectedError `UNKNOWN_NAME`.
+ */
+export function parseMessage(workflow: string, schemas: RunSchemas | undefined, message: SentMessage): ParsedMessage {
+  expectDeclared(workflow, schemas, message.isUpdate ? 'updates' : 'signals', message.name)
+  return parseData(schemas, message)
+}
+
+/** Like `parseMessage`, but takes any name. In a graph, the steps say which names exist. */
+export function parseData(schemas: RunSchemas | undefined, message: SentMessage): ParsedMessage {
+  const { data } = message
+  const schema = messageSchemaOf(schemas, message)
+  const value = schema === undefined ? data : parseValue(describe(message), schema, data)
+  // The run would take this for the reference to a large value, try to load that, and be stuck for good.
+  if (isLargeValue(value))
+    throw new ValidationError('the data', [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
+  // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
+  const isEmpty = value === undefined || (value === null && schema === undefined)
+  return { value, ...(isEmpty && { isEmpty }), ...(!isEqualValue(data, value) && { origin: { sent: [data] } }) }
+}
+
+export function parseOutcomeOf(error: unknown): ParseOutcome {
+  if (error instanceof ValidationError) return { issues: error.issues }
+  return error instanceof RejectedError
+    ? rejectionOutcome(error)
+    : { failed: 'COMMAND_FAILED', message: messageOf(error) }
+}
+
+/** @throws What the parse has thrown at the worker. */
+export function unwrapParsed(outcome: ParseOutcome, message: SentMessage): ParsedMessage {
+  if ('issues' in outcome) throw new ValidationError(describe(message), outcome.issues)
+  return unwrapOutcome(outcome) as ParsedMessage
+}
+
+function describe({ name, isUpdate }: SentMessage): string {
+  return `the ${isUpdate ? 'update' : 'signal'} ${name}`
+}
+
+/** The schema gets a copy, because a transform may change its argument. */
+export function parseValue(what: string, schema: Schema, value: unknown): unknown {
+  return copyIntoRun(what, validate(what, schema, cloneRunValue(value)))
+}
+
+/** Whether the run may still take a message of this name, for which its version may have a schema. */
+export function needsOwnSchemas(run: RunState, name: string): boolean {
+  if (isFinished(run.status)) return false
+  if (run.function !== undefined) return run.stop === undefined && !hasResultAndIsClosed(run)
+  return nodesOf(run).some(({ spec }) => spec.type === 'signal' && spec.target === name && !spec.hasNoSchema)
+}
+
+function hasResultAndIsClosed(run: RunState): boolean {
+  return run.function?.phase.name === 'closed' && run.function.ending?.type === 'returned'
+}
+
+export function missingVersionProblem(workflow: string, id: string, { version }: RunState): string {
+  const problem = `${workflow}/${id} is a run of version ${version}, whose schemas are not hosted now`
+  return `${problem}; host that version beside the others until its runs have ended`
+}

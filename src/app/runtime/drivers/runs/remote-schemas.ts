@@ -1,0 +1,91 @@
+import type { Call, EntityMachine } from '../../../model/entity/machine.js'
+import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
+import { runCommands } from '../../../model/workflow/commands/protocol.js'
+import { workflowOf } from '../../../model/workflow/definitions/definition.js'
+import { withEffects } from '../../../model/workflow/effects/effects.js'
+import type { RunContext } from '../../../model/workflow/reducers/context.js'
+import {
+  missingVersionProblem,
+  needsOwnSchemas,
+  type ParseOutcome,
+  type SentMessage,
+} from '../../../model/workflow/state/parsing.js'
+import { functionNodeOf, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { type Failure, unavailable } from '../../base/messages.js'
+import type { HeldCalls } from '../../owner/driver.js'
+import type { Shard } from '../../owner/shard.js'
+import type { WorkerLink } from './queued-task.js'
+
+/**
+ * Handles the signals and updates for runs whose version this host lacks, as after a deploy (decision 0186). A worker
+ * that has the run's function parses them. Until there is one, and for a graph, the sender waits.
+ */
+export class RemoteSchemas {
+  readonly #shard: Shard
+  readonly #findWorkers: () => WorkerLink[]
+  readonly #outcomes = new WeakMap<Call, { readonly version: number; readonly outcome: ParseOutcome }>()
+
+  constructor(shard: Shard, findWorkers: () => WorkerLink[]) {
+    this.#shard = shard
+    this.#findWorkers = findWorkers
+  }
+
+  outcomeFor(run: RunState | undefined, call: Call): ParseOutcome | undefined {
+    const parsed = this.#outcomes.get(call)
+    return parsed?.version === run?.version ? parsed?.outcome : undefined
+  }
+
+  /** If no worker can parse the call's message, asks for one, and returns a failure that makes the sender retry. */
+  maybeDefer({ key, state }: EntityMachine, call: Call): Failure | null {
+    const { run } = state as RunEntityState
+    if (run === undefined || this.#unparsedIn(run, call) === undefined || this.#workerFor(run)) return null
+    const takesTurns = run.function !== undefined && run.function.phase.name !== 'closed' && !run.isWaiting
+    if (takesTurns && functionNodeOf(run).status === 'pending') this.#shard.activations.get(key.id)?.step(requestWorker)
+    return unavailable(missingVersionProblem(key.shard.type, key.id, run))
+  }
+
+  /** Returns true if a worker must parse messages first, and then calls `resume` later. */
+  maybeHold(run: RunState | undefined, { calls, respond }: HeldCalls, resume: () => void): boolean {
+    if (run === undefined) return false
+    const unparsed = calls.filter((call) => this.#unparsedIn(run, call) !== undefined)
+    const worker = unparsed.length > 0 ? this.#workerFor(run) : undefined
+    if (worker === undefined) return false
+    const { version } = run
+    const { type } = this.#shard.key
+    const task = functionNodeOf(run).spec.target
+    worker.send({ op: 'parse', type, task, messages: encode(unparsed.map(messageIn)) }, (reply) => {
+      if (reply.type !== 'outcomes') return respond(unavailable(`the worker of ${task} has not answered`))
+      for (const [at, bytes] of reply.outcomes.entries())
+        this.#outcomes.set(unparsed[at]!, { version, outcome: decode(bytes) })
+      resume()
+    })
+    return true
+  }
+
+  #unparsedIn(run: RunState, call: Call): SentMessage | undefined {
+    const isHosted = workflowOf(this.#shard.definition).hostedVersions.includes(run.version)
+    const message = isHosted || this.outcomeFor(run, call) !== undefined ? undefined : messageIn(call)
+    return message && needsOwnSchemas(run, message.name) ? message : undefined
+  }
+
+  #workerFor(run: RunState): WorkerLink | undefined {
+    if (run.function === undefined) return undefined
+    return this.#findWorkers().find(({ tasks }) => tasks.has(functionNodeOf(run).spec.target))
+  }
+}
+
+function requestWorker(ctx: RunContext): void {
+  withEffects(ctx, () => ctx.emit('workerRequested', { at: ctx.nowMs }))
+}
+
+/** Malformed arguments give undefined, and are left for the command to reject. */
+function messageIn({ name, args }: Call): SentMessage | undefined {
+  try {
+    if (name === 'signal') return runCommands.signal.parse(decodeArguments(args))
+    if (name === 'update') return { ...runCommands.update.parse(decodeArguments(args)), isUpdate: true }
+    const options = name === 'start' ? runCommands.start.parse(decodeArguments(args)).options : undefined
+    return typeof options === 'object' ? options.signal : undefined
+  } catch {
+    return undefined
+  }
+}

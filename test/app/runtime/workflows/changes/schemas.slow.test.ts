@@ -1,0 +1,203 @@
+/** A schema runs once, when a value enters a run or leaves it, and it is the schema of the run's own version. */
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import {
+  fn,
+  graph,
+  type Run,
+  task,
+  type Workflow,
+  type WorkflowOptions,
+  workflow,
+} from '../../../../../src/app/index.js'
+import { replayOpenRuns } from '../../../../../src/platform/deploy/replay-check.js'
+import { checkReplay } from '../../../../../src/testing/index.js'
+import { errorOf } from '../../entities/fixtures.js'
+import { graphWhen, hasStep, withHost, workerOf } from '../fixtures.js'
+
+const echo = task('echo', (_, value: unknown) => value)
+const cents = z.number().transform((dollars) => 100 * dollars)
+const Order = z.object({ price: cents })
+const WithSeats = Order.extend({ seats: z.number().default(1) })
+const Renamed = z.object({ price: z.number() }).transform(({ price }) => ({ dollars: price }))
+
+describe('under a changed schema, an open run', () => {
+  const PLACES = ['input', 'input of a later round', 'signal', 'queued signal', 'update'] as const
+
+  function orderOf(place: (typeof PLACES)[number], schema: z.ZodType) {
+    const options: WorkflowOptions = {
+      shards: 1,
+      ...(place.startsWith('input') && { input: schema }),
+      signals: { item: schema, again: z.void(), go: z.void() },
+      updates: { item: { input: schema } },
+    }
+    return workflow('order', options, async (ctx, input) => {
+      let value = input
+      ctx.onUpdate('item', (item) => (value = item))
+      if (place === 'signal') value = await ctx.waitForSignal('item')
+      if (await ctx.waitForSignal('again', { timeout: '1s' })) return ctx.continueAsNew(input)
+      await ctx.run(echo, value)
+      await ctx.waitForSignal('go')
+      return place === 'queued signal' ? ctx.waitForSignal('item') : value
+    })
+  }
+
+  const LACKS_SEATS = /was stored without seats.*optional, or raise the version/
+  const CHANGES = [
+    ['a new default', Order, WithSeats, LACKS_SEATS],
+    ['a new required field', Order, Order.extend({ seats: z.number() }), LACKS_SEATS],
+    ['a new optional field', Order, Order.extend({ seats: z.number().optional() }), /^$/],
+    ['a removed field', WithSeats, Order, /^$/],
+    ['the same renaming transform', Renamed, Renamed, /^$/],
+  ] as const
+
+  describe.each(PLACES)('keeps its %s, and is reported only if that lacks a key:', (place) => {
+    it.each(CHANGES)('%s', (_, before, after, report) =>
+      withHost([orderOf(place, before), echo], async ({ app, cluster, hosts }) => {
+        const sent = { price: 2 }
+        const run = await app.start('order', sent)
+        if (place === 'input of a later round') await run.signal('again')
+        if (place.endsWith('signal')) await run.signal('item', sent)
+        if (place === 'update') await run.update('item', sent)
+        await graphWhen(cluster, run, hasStep('go'))
+
+        const modules = [orderOf(place, after), echo]
+        const clock = { defer: queueMicrotask, monotonicMs: () => 0 }
+        const { diverged } = await replayOpenRuns({ db: cluster.db, app: 'test', clock }, modules, 'all')
+        expect(diverged.map(({ difference }) => difference).join()).toMatch(report)
+
+        await hosts[0]!.restart({ modules })
+        await cluster.clock.sleep('10s')
+        await run.signal('go')
+        expect(await run.result()).toEqual(before.parse(sent))
+        expect(String((await run.graph()).warnings ?? '')).toMatch(report)
+      }),
+    )
+  })
+})
+
+describe('a message to a run whose version its owner lacks', () => {
+  const Amount = z.object({ amount: z.number() })
+  const graphOf = (version: number, signals: Record<string, z.ZodType>) =>
+    graph('tip', { shards: 1, version, signals }, (w) => w.waitForSignal('tip'))
+  const functionOf = (version: number, tip: z.ZodType) =>
+    workflow('tip', { shards: 1, version, signals: { tip }, updates: { tip: { input: tip } } }, (ctx) =>
+      Promise.race([ctx.waitForSignal('tip'), new Promise((resolve) => ctx.onUpdate('tip', resolve))]),
+    )
+
+  it.each(['signal', 'update', 'start with a signal'])('is parsed by a worker of that version: %s', (kind) =>
+    withHost([functionOf(1, cents)], async ({ app, hosts, addHost }) => {
+      const run = await app.start('tip', undefined, { id: 'a' })
+      await run.query('anything')
+      await hosts[0]!.restart({ modules: [functionOf(2, Amount)] })
+      const send = (data: unknown) => {
+        if (kind === 'signal' || kind === 'update') return run[kind]('tip', data)
+        return app.start('tip', undefined, { id: 'a', signal: { name: 'tip', data } })
+      }
+      expect(await errorOf(send(1))).toMatch(/version 1, whose schemas are not hosted/)
+      await addHost([workerOf(functionOf(1, cents))])
+      expect(await errorOf(send({ amount: 2 }))).toMatch(/^INVALID_ARGUMENT.*tip is invalid/)
+      await send(3)
+      expect(await run.result()).toBe(300)
+    }),
+  )
+
+  it('waits until the version of a graph is hosted again', () =>
+    withHost([graphOf(1, { tip: cents })], async ({ app, hosts }) => {
+      const run = await app.start('tip')
+      await hosts[0]!.restart({ modules: [graphOf(2, { tip: Amount })] })
+      expect(await errorOf(run.signal('tip', { amount: 2 }))).toMatch(/host that version beside the others/)
+      await hosts[0]!.restart({ modules: [graphOf(1, { tip: cents }), graphOf(2, { tip: Amount })] })
+      await run.signal('tip', 3)
+      expect(await run.result()).toBe(300)
+    }))
+
+  it('reaches a graph whose version had no schema for it', () =>
+    withHost([graphOf(1, {})], async ({ app, hosts }) => {
+      const run = await app.start('tip')
+      await hosts[0]!.restart({ modules: [graphOf(2, { tip: Amount })] })
+      await run.signal('tip', 3)
+      expect(await run.result()).toBe(3)
+    }))
+})
+
+describe('a run that continues as new', () => {
+  const planOf = (options: WorkflowOptions) =>
+    workflow('plan', { shards: 1, signals: { next: z.boolean(), tip: cents }, ...options }, async (ctx, order) =>
+      (await ctx.waitForSignal('next')) ? ctx.continueAsNew(order) : order,
+    )
+  const first = planOf({ input: Order })
+  const addSeats = (old: object) => ({ ...old, seats: 5 })
+  const double = (old: { price: number }) => ({ ...old, price: 2 * old.price })
+
+  function withNewVersion(options: WorkflowOptions, body: (run: Run) => Promise<void>, rounds = 2) {
+    return withHost([first], async ({ app, hosts }) => {
+      const run = await app.start('plan', { price: 2 }, { signal: { name: 'tip', data: 1 } })
+      await hosts[0]!.restart({ modules: [first, planOf({ input: WithSeats, ...options })] })
+      for (let round = 0; round <= rounds; round++) await run.signal('next', round < rounds)
+      await body(run)
+    })
+  }
+
+  it.each<[string, WorkflowOptions, object]>([
+    ['stays without a migration', { version: 2 }, { version: 1, result: { price: 200 } }],
+    ['is migrated once', { version: 2, migrations: { 1: double } }, { version: 2, result: { price: 400 } }],
+    [
+      'passes all migrations',
+      { version: 3, migrations: { 1: addSeats, 2: double } },
+      { version: 3, result: { price: 400, seats: 5 } },
+    ],
+    ['stays if one is missing', { version: 3, migrations: { 1: addSeats } }, { version: 1, result: { price: 200 } }],
+  ])('%s', (_, options, expected) =>
+    withNewVersion(options, async (run) => {
+      expect({ result: await run.result(), version: (await run.graph()).version }).toEqual(expected)
+    }),
+  )
+
+  it('stays, with a warning, while the new version would misread an unread signal', () =>
+    withNewVersion(
+      { version: 2, migrations: { 1: addSeats }, signals: { next: z.boolean(), tip: z.number() } },
+      async (run) => {
+        expect(await run.result()).toEqual({ price: 200 })
+        expect(String((await run.graph()).warnings)).toMatch(/stays on version 1 until it has read tip/)
+      },
+    ))
+
+  it('needs its migration for as long as the round lasts', () =>
+    withNewVersion(
+      { version: 2, migrations: { 1: addSeats } },
+      async (run) => {
+        await run.result()
+        const error = await errorOf(checkReplay(planOf({ version: 2 }), await run.journal()))
+        expect(error).toMatch(/migrations\[1\] is missing/)
+      },
+      1,
+    ))
+})
+
+describe('the output schema', () => {
+  const options = { shards: 1, output: z.object({ name: z.string(), price: cents }) }
+  const KINDS: [string, Workflow<unknown>][] = [
+    ['a workflow', workflow('user', options, async (_, user: unknown) => user)],
+    ['an fn', fn('user', options, (_, user: unknown) => user)],
+    ['a graph that returns a step', graph('user', options, (w, user: unknown) => w.run(echo, user))],
+    ['a graph that returns a value', graph('user', options, (_, user: unknown) => user)],
+  ]
+
+  it.each(KINDS)('of %s parses the result once, for callers and parents', (_, user) => {
+    const parent = workflow('parent', { shards: 1 }, (ctx, input: unknown) => ctx.child(user, input))
+    return withHost([user, parent, echo], async ({ app }) => {
+      for (const passwordHash of ['secret', 'x'.repeat(600_000)]) {
+        const input = { name: 'ann', price: 2, passwordHash }
+        expect(await app.invoke(user, input)).toEqual({ name: 'ann', price: 200 })
+        expect(await app.invoke(parent, input)).toEqual({ name: 'ann', price: 200 })
+      }
+    })
+  })
+
+  it.each(KINDS)('of %s keeps an invalid result from callers', (_, user) =>
+    withHost([user, echo], async ({ app }) => {
+      expect(await errorOf(app.invoke(user, { price: 2 }))).toMatch(/the result is invalid: name/)
+    }),
+  )
+})
