@@ -546,6 +546,16 @@ describe('the console', () => {
     },
   )
 
+  it.each(['/', '/entities/shop/list?only=nan', '/entities/shop/list/entity?id=nan'])(
+    'warns at %s of an entity that has stored NaN',
+    async (path) => {
+      await shop.entity(List, 'nan').add(Number.NaN)
+      onTestFinished(() => shop.deleteEntity(List, 'nan').then(() => {}))
+      const page = async () => (await fetch(new URL(path, running.url))).text()
+      await expect.poll(page, WAIT).toContain('[0] is NaN')
+    },
+  )
+
   it('listens only on loopback', async () => {
     expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)
   })
