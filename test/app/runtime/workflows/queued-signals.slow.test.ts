@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Run, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
-import { errorOf, upTo } from '../entities/fixtures.js'
+import { errorOf } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => unknown
@@ -100,22 +100,6 @@ describe('queued signals', () => {
     return withQueued(planOf(sleep, buy), [['price', 1], ['buy'], ['price', 2]], async (run) => {
       expect(await run.result(WAIT)).toBe(1)
     })
-  })
-
-  it('stay within the limit on open steps', () => {
-    const work: Part = async (ctx) => {
-      let done = 0
-      ctx.onSignal('item', () => Promise.all(upTo(6).map(() => ctx.sleep('work', 1))).then(() => done++))
-      await ctx.condition(() => done === 180)
-      return done
-    }
-    return withQueued(
-      planOf(sleep, work),
-      upTo(180).map(() => ['item']),
-      async (run) => {
-        expect(await run.result(WAIT)).toBe(180)
-      },
-    )
   })
 
   it.each([

@@ -572,7 +572,7 @@ export class Execution implements ContextTarget {
   }
 
   /** The signal gets the name that its listener would have had, so idempotency keys do not depend on when it came. */
-  #deliverQueued({ name, value, bytes, origin }: InboxSignal): { isBusy: boolean } {
+  #deliverQueued({ name, value, bytes, origin }: InboxSignal): number {
     const { steps, signals = [] } = this.#actions
     const recorded = this.#recorded?.signals?.[signals.length]
     const outcome = recorded ?? { step: this.#uniqueName(name), value, bytes, ...(origin && { origin }) }
@@ -582,7 +582,7 @@ export class Execution implements ContextTarget {
     this.causes.onOutcome(outcome, undefined)
     const workBefore = steps.length + this.handlers.running
     this.handlers.deliver({ name, step: outcome.step, update: undefined }, cloneRunValue(value))
-    return { isBusy: steps.length + this.handlers.running > workBefore }
+    return steps.length + this.handlers.running - workBefore
   }
 
   #closeInbox({ newHandlers = [] }: TurnActions): void {

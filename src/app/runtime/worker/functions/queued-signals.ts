@@ -1,10 +1,10 @@
 import type { InboxSignal } from '../../../model/workflow/jobs/function-protocol.js'
 
 /**
- * A turn hands out no further signal once this many have started a step or an async handler. A full inbox could
+ * A turn hands out no further signal once they have started this many steps and async handlers. A full inbox could
  * otherwise exceed the run's limit on open steps. The run delivers the rest in turns of their own.
  */
-const BUSY_HANDLERS_MAX = 100
+const WORK_MAX = 100
 
 /** What a turn knows of the run's inbox. */
 export interface Inbox {
@@ -17,8 +17,8 @@ export interface Inbox {
 interface QueuedSignalsDeps {
   /** Whether a handler that may take queued signals is set for this address. */
   canDeliver(address: string): boolean
-  /** Calls the handler. It is busy if it has started a step, or has not returned. */
-  deliver(signal: InboxSignal): { isBusy: boolean }
+  /** Calls the handler, and returns how many steps and async handlers that has started. */
+  deliver(signal: InboxSignal): number
 }
 
 /**
@@ -32,14 +32,14 @@ export class QueuedSignals {
   isDelivering = false
   readonly #unclaimed: Inbox['unclaimed']
   readonly #deps: QueuedSignalsDeps
-  #busyHandlersLeft: number
+  #workLeft: number
 
   /** A replay must deliver all that its turn has recorded. */
   constructor({ signals, unclaimed }: Inbox, deps: QueuedSignalsDeps, { isReplay }: { isReplay: boolean }) {
     this.remaining = [...signals]
     this.#unclaimed = unclaimed
     this.#deps = deps
-    this.#busyHandlersLeft = isReplay ? signals.length : BUSY_HANDLERS_MAX
+    this.#workLeft = isReplay ? Number.POSITIVE_INFINITY : WORK_MAX
   }
 
   /** Delivers signals until the next one has no handler. */
@@ -47,14 +47,14 @@ export class QueuedSignals {
     // A handler may set a handler. It must still return before the next signal is delivered.
     if (this.isDelivering) return
     this.isDelivering = true
-    while (this.#busyHandlersLeft > 0) {
+    while (this.#workLeft > 0) {
       const next = this.remaining.find(
         ({ address }) => this.#deps.canDeliver(address) || !this.#unclaimed?.has(address),
       )
       if (next === undefined || !this.#deps.canDeliver(next.address)) break
       this.remaining.splice(this.remaining.indexOf(next), 1)
-      const { isBusy } = this.#deps.deliver(next)
-      if (isBusy) this.#busyHandlersLeft--
+      const work = this.#deps.deliver(next)
+      this.#workLeft -= work
     }
     this.isDelivering = false
   }

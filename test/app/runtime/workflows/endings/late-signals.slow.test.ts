@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { api, onChange, reindex } from '../../../../../docs/snippets/workflows/recipes.js'
 import { type WorkflowContext, workflow } from '../../../../../src/app/index.js'
-import { upTo } from '../../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from '../fixtures.js'
 import { Ledger, shownSignalsOf } from './fixtures.js'
 
@@ -119,7 +118,7 @@ it('the recipe for a debounce loses no change, whenever it comes and although it
       }
       await clock.sleep('1m')
       expect(requests.size).toBeGreaterThan(3)
-      expect([...requests].join().replaceAll('index ', '')).toBe(upTo(pausesMs.length).join())
+      expect([...requests].join().replaceAll('index ', '')).toBe([...pausesMs.keys()].join())
     },
     PRODUCTION,
   ))
