@@ -140,7 +140,7 @@ describe('a large input', () => {
 
 describe('data that looks like a reference', () => {
   const echo = fn('echo', (_, value: unknown) => value)
-  const waiting = graph('waiting', (w) => w.waitForSignal('data'))
+  const broken = fn('broken', { onFailure: 'wait' }, () => JSON.parse('{'))
 
   it('is returned unchanged as an input or result', () =>
     scenario({ modules: [echo, make, produce] }, async ({ app }) => {
@@ -150,13 +150,13 @@ describe('data that looks like a reference', () => {
       expect(await app.invoke(echo, reference)).toEqual(reference)
     }))
 
-  it("does not reveal another run's value as an override", () =>
-    scenario({ modules: [waiting, make, produce] }, async ({ app }) => {
+  it("does not reveal another run's value as the result of a repair", () =>
+    scenario({ modules: [broken, make, produce] }, async ({ app }) => {
       const secret = await app.start(make, LARGE)
       await secret.result()
-      const run = await app.start(waiting)
-      await run.signal('data', 1, { at: app.nowMs() + 2_000 })
-      await run.override('data', (await secret.graph()).result)
+      const run = await app.start(broken)
+      await errorOf(run.result())
+      await run.complete('broken', (await secret.graph()).result)
       expect(await errorOf(run.result())).toMatch(/^NOT_FOUND: .* a large value of another run/)
     }))
 })

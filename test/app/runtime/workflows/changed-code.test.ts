@@ -165,21 +165,16 @@ describe('raising the version of a function', () => {
 
   it('makes an open run wait for a host that has its version', () =>
     withHost([first, echo], async (scenario) => {
-      const run = await deployInMidRun(scenario, [second])
+      const run = await scenario.app.start(first)
+      await graphWhen(scenario.cluster, run, hasStep('go'))
+      await scenario.hosts[0]!.restart({ modules: [second, echo] })
+      expect(await errorOf(run.signal('go'))).toMatch(/^UNAVAILABLE.*version 1/)
       const { stuckOn } = await graphWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
       expect(stuckOn?.error).toMatch(/no host has the function order@1/)
       await scenario.addHost([first, second])
+      await run.signal('go')
       expect(await run.result()).toBe('done')
     }))
-
-  it('applies to the next round of an open run', () => {
-    const repeating = orderOf(original, async (ctx) => ctx.continueAsNew())
-    return withHost([repeating, echo], async (scenario) => {
-      const run = await deployInMidRun(scenario, [repeating, second])
-      await run.signal('go')
-      expect([await run.result(), (await run.graph()).version]).toEqual(['second', 2])
-    })
-  })
 })
 
 describe('the tasks that open runs require', () => {

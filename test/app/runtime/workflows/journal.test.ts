@@ -74,10 +74,16 @@ describe('a journal', () => {
       await run.result()
       const [at, hash, bytes] = [expect.any(Number), expect.any(String), expect.any(Number)]
       expect(await run.journal()).toEqual({
-        ...{ workflow: 'brief', id: 'b', version: 1, round: 0, input: 5, inputOrigin: { at } },
+        ...{ workflow: 'brief', id: 'b', version: 1, round: 0, input: 5 },
         turns: [
-          { at, steps: [{ name: 'wallet.add', type: 'command', hash }], patches: ['fix'] },
-          { at, outcome: { step: 'wallet.add', value: 5, bytes }, steps: [], ending: 'returned' },
+          { at, steps: [{ name: 'wallet.add', type: 'command', hash }], patches: ['#patch:fix'] },
+          {
+            at,
+            outcome: { step: 'wallet.add', value: 5, bytes },
+            steps: [],
+            patches: ['#patch:fix'],
+            ending: 'returned',
+          },
         ],
       })
     })

@@ -60,8 +60,9 @@ const DEBOUNCES: typeof IDLE_LOOPS = [
     async (ctx) => {
       const items: unknown[] = []
       let count = 0
-      ctx.onSignal('item', (item) => items.push(item))
+      const removeHandler = ctx.onSignal('item', (item) => items.push(item))
       while (await ctx.condition(() => items.length > count, { timeout: IDLE_MS })) count = items.length
+      removeHandler()
       await record(ctx, ...items)
     },
   ],
