@@ -64,18 +64,19 @@ export function validateClientValue(
 
 /** The data of a signal or update. Its run may have another version, and so another schema, than this server. */
 export interface ClientMessage extends ClientValue {
-  /** Set once a rule has read the value. See `Call.checkedHash`. */
-  checkedHash?: string
+  /** Returns `Call.checkedHash`, if a rule has read the value. */
+  checkedHash(): string | undefined
 }
 
 export function validateClientMessage(...args: Parameters<typeof validateClientValue>): ClientMessage {
   const { sent, parsed } = validateClientValue(...args)
+  let wasRead = false
   const expectRepeatable = async () => {
-    message.checkedHash = hashOf([parsed.input])
+    wasRead = true
     await parsed.expectRepeatable?.()
   }
-  const message: ClientMessage = { sent, parsed: { input: parsed.input, expectRepeatable } }
-  return message
+  const checkedHash = () => (wasRead ? hashOf([parsed.input]) : undefined)
+  return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
 }
 
 function parse<Sent, T>({ shared }: Access, what: string, sent: Sent, parseCopy: (copy: Sent) => T): ParsedInput<T> {

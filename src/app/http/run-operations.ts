@@ -80,7 +80,7 @@ export function prepareStart(
         if (request.id !== '') await access.authorizeChosenId(action)
         const labels = labelsHook && (await callLabelsHook(access, action, labelsHook))
         // Only the key tells a retry from a new start once the run has been deleted or replaced.
-        const handle = run.forClient({ key, checkedHash: prepared?.message.checkedHash })
+        const handle = run.forClient({ key, checkedHash: prepared?.message.checkedHash() })
         const started = (await handle.start(input.sent, { ...options, labels })) as RunHandle
         return started.expecting(access.expectedRun)
       })
@@ -193,5 +193,5 @@ function handleFor(
   message?: ClientMessage,
 ): RunHandle {
   const run = authorizedRun(context, workflow.type, id)
-  return run.forClient({ key: reuseId === 'never' ? undefined : key, checkedHash: message?.checkedHash })
+  return run.forClient({ key: reuseId === 'never' ? undefined : key, checkedHash: message?.checkedHash() })
 }

@@ -78,19 +78,26 @@ function* arrivalProblems(arrivals: readonly Arrival[], sent: readonly Message[]
 }
 
 /** Each message must have been received once and in order, or else be listed as unread. */
-function* deliveryProblems(arrivals: readonly Arrival[], { graph, history, calls }: Evidence): Generator<string> {
+function* deliveryProblems(arrivals: readonly Arrival[], evidence: Evidence): Generator<string> {
+  const { graph, history, calls } = evidence
   // The calls before and after a restart share the turns that it has kept.
   const wakeups = new Map(
     calls.flatMap((call) => call.wakeups).map((wakeup) => [`${wakeup.ordinal} ${wakeup.message}`, wakeup]),
   )
   let inbox = arrivals
+  const restarts = requeuedByRestarts(arrivals, evidence)
+  const requeueUntil = (ordinal: number) => {
+    while (restarts.length > 0 && restarts[0]!.turns <= ordinal) inbox = [...restarts.shift()!.requeued, ...inbox]
+  }
   for (const wakeup of wakeups.values()) {
     const { ordinal, target, message } = wakeup
+    requeueUntil(ordinal)
     const due = inbox.find((arrival) => ordinal < arrival.droppedAt && isDue(arrival, wakeup))
     if (due?.value !== message || (due !== undefined && due.name !== target))
       yield `in turn ${ordinal}, ${target} got ${message ?? 'a timeout'}, but the next message was ${JSON.stringify(due)}`
     inbox = inbox.filter(({ value }) => value !== message)
   }
+  requeueUntil(Number.POSITIVE_INFINITY)
   const unread = inbox
     .filter((each) => each.droppedAt === Number.POSITIVE_INFINITY)
     .map(({ name, value }) => ({ name, value }))
@@ -98,6 +105,24 @@ function* deliveryProblems(arrivals: readonly Arrival[], { graph, history, calls
     yield `${JSON.stringify(unread)} were not received, but ${JSON.stringify(graph.unreadSignals)} are listed as unread`
   if (unread.length > 0 && !history.some(({ type }) => type === 'signalsDiscarded'))
     yield 'the history does not mention the unread signals'
+}
+
+/** A restart from a step gives back the queued signals that the turn of that step has taken. */
+function requeuedByRestarts(arrivals: readonly Arrival[], { history, calls, withdrawn }: Evidence) {
+  return history
+    .filter(({ type }) => type === 'restarted')
+    .map((restart, at) => {
+      const before = withdrawn[at]!
+      const after = calls[calls.indexOf(before) + 1]!
+      const first = before.ordinals.find((ordinal) => !after.ordinals.includes(ordinal))
+      const taken =
+        restart.node === undefined ? [] : before.wakeups.filter((each) => each.wasQueued && each.ordinal === first)
+      const turns = turnsBefore(history, restart)
+      return {
+        turns,
+        requeued: taken.map(({ message }) => ({ ...arrivals.find(({ value }) => value === message)!, turns })),
+      }
+    })
 }
 
 /** A timeout is known to be later than a message only if the message and its listener were there when the timer began. */

@@ -46,6 +46,8 @@ interface Listener {
 export interface Wakeup extends Listener {
   readonly ordinal: number
   readonly message: number | undefined
+  /** A handler has taken the signal as it was set. */
+  readonly wasQueued: boolean
   /** The waits and handlers that could have taken a message in this turn. */
   readonly listeners: readonly Listener[]
 }
@@ -54,6 +56,7 @@ type Ending = { readonly result: Receipt } | { readonly next: Input } | { readon
 
 /** What a round must have done, given the order of its outcomes. */
 export interface Expected {
+  readonly ordinals: number[]
   readonly work: AskedWork[]
   readonly wakeups: Wakeup[]
   /** The answer or error code for each update whose handler has finished. */
@@ -88,7 +91,15 @@ interface Condition {
 
 export class PlainCall {
   readonly runId: string
-  readonly expected: Expected = { work: [], wakeups: [], answers: new Map(), problems: [], unfinished: [], events: [] }
+  readonly expected: Expected = {
+    ordinals: [],
+    work: [],
+    wakeups: [],
+    answers: new Map(),
+    problems: [],
+    unfinished: [],
+    events: [],
+  }
   readonly #patches = new Map<string, boolean>()
   readonly #handlers = new Map<string, (value: number) => void>()
   /** The signals that the current turn has recorded for its new handlers, and that are not delivered yet. */
@@ -121,6 +132,7 @@ export class PlainCall {
     if (turn.outcome === undefined && this.#hasStarted) return
     this.#hasStarted = true
     this.turn = turn
+    this.expected.ordinals.push(turn.ordinal)
     this.#queued = [...(turn.signals ?? [])]
     for (const { step } of this.#queued) this.#listeners.add(step)
     this.#asked = []
@@ -164,7 +176,7 @@ export class PlainCall {
       const listener = this.#open.get(handlerNameOf(step.split('#')[0]!))
       if (listener === undefined || listener.hasLost) break
       this.#queued.shift()
-      this.#noteWakeup(listener, value as number, { overtakesUpdates: true })
+      this.#noteWakeup(listener, value as number, { wasQueued: true })
       this.expected.events.push('signals queued for a new handler')
       this.#handlers.get(listener.target)!(value as number)
     }
@@ -306,13 +318,13 @@ export class PlainCall {
     else step.reject(rejectionOf(error))
   }
 
-  #noteWakeup({ target, since }: OpenStep, message: number | undefined, { overtakesUpdates = false } = {}): void {
+  #noteWakeup({ target, since }: OpenStep, message: number | undefined, { wasQueued = false } = {}): void {
     const kinds = this.expected.ending === undefined ? ['signal', 'handler'] : ['signal']
     const listeners = [...this.#open.values()].filter(
       ({ kind, scope, target }) =>
-        kinds.includes(kind) && !this.#isCancelled(scope) && !(overtakesUpdates && target === UPDATE),
+        kinds.includes(kind) && !this.#isCancelled(scope) && !(wasQueued && target === UPDATE),
     )
-    this.expected.wakeups.push({ ordinal: this.turn.ordinal, target, since, message, listeners })
+    this.expected.wakeups.push({ ordinal: this.turn.ordinal, target, since, message, listeners, wasQueued })
   }
 
   #checkCancellation({ scope, isRefused }: OpenStep, { step, cancelled }: StoredOutcome): void {

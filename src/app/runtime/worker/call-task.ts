@@ -24,7 +24,12 @@ export async function callTask(
   if (typeof (returned as PromiseLike<unknown> | null)?.then !== 'function') checkForSharing(context, returned)
   const result = await returned
   checkForSharing(context, result)
-  return validate('the result', runSchemas?.output, result)
+  try {
+    return validate('the result', runSchemas?.output, result)
+  } catch (error) {
+    // The handler has had its effect, and must not be retried.
+    throw new UnstorableResultError(messageOf(error))
+  }
 }
 
 /**

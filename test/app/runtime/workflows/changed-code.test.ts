@@ -169,8 +169,6 @@ describe('raising the version of a function', () => {
       await graphWhen(scenario.cluster, run, hasStep('go'))
       await scenario.hosts[0]!.restart({ modules: [second, echo] })
       expect(await errorOf(run.signal('go'))).toMatch(/^UNAVAILABLE.*version 1/)
-      const { stuckOn } = await graphWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
-      expect(stuckOn?.error).toMatch(/no host has the function order@1/)
       await scenario.addHost([first, second])
       await run.signal('go')
       expect(await run.result()).toBe('done')

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type Run, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { errorOf } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
+import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => unknown
 type Signals = readonly (readonly [name: string, data?: unknown])[]
@@ -117,9 +117,36 @@ describe('queued signals', () => {
       expect((await run.graph()).nodes).toContainEqual(expect.objectContaining({ name: 'pause', value: 'holiday' }))
     }))
 
-  it('are not forgotten by a restart without force', () =>
+  it('are received again after a restart from a later step', () =>
     withQueued(toggled, TOGGLES, async (run) => {
-      expect(await errorOf(run.restart('after'))).toMatch(/would forget the signals.*from pause on/)
+      await run.restart('after')
+      expect(await run.result(WAIT)).toEqual(['pause', 'resume', 'pause'])
+    }))
+
+  it('do not overtake a timeout that has passed before them', () => {
+    const auction = workflow('auction', { shards: 1 }, async (ctx) => {
+      const bids: unknown[] = []
+      const closed = ctx.sleep('close', '3s').then(() => [...bids])
+      await sleep(ctx)
+      ctx.onSignal('bid', (bid) => bids.push(bid))
+      const inTime = await closed
+      return ctx.step('award', () => inTime)
+    })
+    return withHost([ownerOf(auction)], async ({ app, cluster, addHost }) => {
+      const worker = await addHost([workerOf(auction)])
+      const run = await app.start(auction, undefined, { signal: { name: 'bid', data: 'early' } })
+      await graphWhen(cluster, run, hasStep('close'))
+      await worker.close()
+      await cluster.clock.sleep('5s')
+      await run.signal('bid', 'late')
+      await addHost([workerOf(auction)])
+      expect(await run.result(WAIT)).toEqual(['early'])
+    })
+  })
+
+  it('are not forgotten by a restart from the beginning without force', () =>
+    withQueued(toggled, TOGGLES, async (run) => {
+      expect(await errorOf(run.restart())).toMatch(/would forget the signals.*from pause on/)
     }))
 
   it('explain the error of a variable that is declared after their handler', () => {

@@ -194,7 +194,9 @@ export const commands = {
       )
     }
     // A successor may have another version, which must parse the signal itself.
-    const sent = data.start === undefined ? {} : { start: data.start, origin: { sent: [sentDataOf(data)] as const } }
+    const { start, isChecked } = data
+    const origin = { sent: [sentDataOf(data)] as const }
+    const sent = start === undefined ? {} : { start, origin, ...(isChecked && { isChecked }) }
     const sized = checkedValue(run, node, value, data.start && sizeOf(`the signal ${name}`, sent))
     ctx.emit('signaled', { ...baseEvent, ...sized, sent, ...(dueAt !== null && { dueAt }) })
   },

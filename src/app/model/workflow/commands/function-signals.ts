@@ -9,14 +9,12 @@ import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import type { StartSignal } from '../api/types.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { addressKey, addressOfWait, closedUpdateProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
 import type { JoinedStart, WaitNode } from '../state/node.js'
 import { indexOf } from '../state/node-index.js'
 import type { ParsedMessage, SentMessage } from '../state/parsing.js'
-import type { RunState } from '../state/run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
@@ -40,7 +38,7 @@ interface Signal extends SentMessage, ParsedMessage {
 }
 
 export function queueSignal(ctx: RunContext, signal: Signal): void {
-  const { name, data, value, origin, isEmpty, atMs, idempotencyKey, question, start } = signal
+  const { name, data, value, origin, isChecked, isEmpty, atMs, idempotencyKey, question, start } = signal
   const run = asFunctionRun(requireRun(ctx))
   expectName('the name of the signal', name)
   if (question !== undefined) expectId('question', question)
@@ -55,6 +53,7 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
     value,
     bytes,
     ...(origin && { origin }),
+    ...(isChecked && { isChecked }),
     ...(isUnexpected(run, { name, question }) && { isUnexpected: true }),
     ...(isEmpty && { isEmpty }),
     ...(question && { question }),
@@ -63,16 +62,9 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
   })
 }
 
-/** Whether the run has accepted a signal with this name and idempotency key. */
-export function hasReceived(run: RunState | undefined, { name, idempotencyKey }: StartSignal): boolean {
-  if (idempotencyKey === undefined) return false
-  const [id] = keyOf(name, idempotencyKey, null)
-  return run?.function?.signalKeys?.some(([each]) => each === id) === true
-}
-
 /** Returns the id under which the sender finds the answer. */
 export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempotencyKey: string }): string {
-  const { name, data, value, origin, idempotencyKey } = update
+  const { name, data, value, origin, isChecked, idempotencyKey } = update
   const run = requireRun(ctx)
   if (!isFunctionRun(run)) throw rejection('INVALID_STATE', `${ctx.id} is a run of a graph, which takes no updates`)
   const { openUpdates, answeredUpdates } = run.function
@@ -96,6 +88,7 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
     value,
     bytes,
     ...(origin && { origin }),
+    ...(isChecked && { isChecked }),
     ...(isUnexpected(run, { name, isUpdate: true }) && { isUnexpected: true }),
     isUpdate: true,
     update: id,

@@ -14,13 +14,13 @@
  * journal has not changed since.
  */
 import { formatArgument } from '../../../../common/base/arguments.js'
-import type { DiscardedSignal, DiscardedSignals, JournalStep } from '../api/types.js'
+import type { DiscardedSignal, DiscardedSignals, JournalOutcome, JournalStep } from '../api/types.js'
 import type { NodeSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
 import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
 import { type JournalEntry, messageNameOf, type StoredTurn, validTurns } from '../rows/journal.js'
 import { FUNCTION_NODE } from '../state/node.js'
-import { type FunctionRun, nodesOf } from '../state/run.js'
+import { type FunctionRun, nodesOf, type QueuedSignal } from '../state/run.js'
 import { listDiscarded } from '../state/unread-signals.js'
 
 const NAMES_SHOWN = 20
@@ -38,6 +38,8 @@ export interface RestartPlan {
   readonly firstNumber: number
   /** The outcomes of kept steps that withdrawn turns have received, and that the function must receive again. */
   readonly redeliveries: readonly Redelivery[]
+  /** The signals that were queued before the named step, and that its turn has taken. They are queued again. */
+  readonly requeued: readonly QueuedSignal[]
   /** The numbers of the kept waits that the first withdrawn turn has closed. The restart opens them again. */
   readonly reopened: readonly number[]
   /**
@@ -100,9 +102,10 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   }
 
   const { round, nextNumber } = run.function
+  const requeued = step === undefined ? [] : (firstTurn?.signals ?? [])
   const forgotten = withdrawnTurns
     .flatMap(([, turn]) => forgottenSignalsOf(turn, entries, withdrawnSteps))
-    .filter((each) => !refused.has(each.step))
+    .filter((each) => !refused.has(each.step) && !requeued.some((signal) => signal.step === each.step))
   const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
   // The children that earlier rounds have left behind are no part of this round.
   const lastOfEarlierRounds = nodesOf(run).findLast(({ leftBehind }) => leftBehind)?.number ?? FUNCTION_NODE
@@ -114,12 +117,18 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     firstEntry,
     firstNumber: step === undefined ? lastOfEarlierRounds + 1 : Math.min(nextNumber, ...withdrawnNumbers),
     redeliveries,
+    requeued: requeued.map((signal) => toQueuedSignal(signal, run)),
     reopened: (firstTurn?.closes ?? []).filter(mustBeReopened).map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
     discarded: listDiscarded(forgotten.map(({ signal }) => signal)),
     firstForgotten: forgotten.find((each) => !isNamedWait(each.step))?.step,
   }
+}
+
+/** The signal goes to the front of the inbox, so it counts as older than all others. */
+function toQueuedSignal({ step, value, bytes, origin }: JournalOutcome, { startedAt }: FunctionRun): QueuedSignal {
+  return { name: messageNameOf(step), at: startedAt, value, bytes, ...(origin && { origin }) }
 }
 
 /** Returns the signals and updates that a withdrawn turn has received, unless the restart delivers them again. */

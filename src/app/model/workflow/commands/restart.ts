@@ -39,7 +39,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
   if (force !== true && run.function.job !== undefined) throw stillRunningError(`the function of ${ctx.id}`)
-  const { step, firstEntry, firstNumber, redeliveries, reopened, discarded } = plan
+  const { step, firstEntry, firstNumber, redeliveries, requeued, reopened, discarded } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
   for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
@@ -59,6 +59,7 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
     firstNumber,
     redeliveries,
     reopened,
+    ...(requeued.length > 0 && { requeued }),
     ...(discarded.total > 0 && { discarded }),
     ...(plan.keepsFirstTurn && { keepsFirstTurn: true }),
   })

@@ -15,10 +15,10 @@ import { describeLargeValue, isLargeValue } from '../rows/large-values.js'
 import { isReusableId } from '../state/causes.js'
 import type { JoinedStart } from '../state/node.js'
 import type { ParsedMessage, SentMessage } from '../state/parsing.js'
-import type { RunState } from '../state/run.js'
-import { sentDataOf } from '../state/run.js'
+import { parseForOtherVersion } from '../state/parsing.js'
+import type { QueuedSignal, RunState } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
-import { divideUnreadSignals, type SignalWithStart } from '../state/unread-signals.js'
+import { divideUnreadSignals } from '../state/unread-signals.js'
 import { commands } from './commands.js'
 import { replace } from './id-reuse.js'
 
@@ -60,14 +60,11 @@ export function startSuccessor(ctx: RunContext, startedAt: number, { startRoot, 
   // A start can join a run only if it names that run's owner, and no labels that the run lacks.
   startRoot(input.value, { fairnessKey, priority, owner: run.owner, labels: run.labels })
   if (requireRun(ctx).version === run.version) return inheritSignals(ctx, passedOn, run)
-  const parsed = passedOn.map((signal) => {
-    const { name, at, bytes, start } = signal
-    return { name, at, bytes, start, ...parse(ctx, { name, data: sentDataOf(signal) }) }
-  })
+  const parsed = passedOn.map((signal) => parseForOtherVersion(signal, (message) => parse(ctx, message)))
   inheritSignals(ctx, parsed, run)
 }
 
-function inheritSignals(ctx: RunContext, signals: readonly SignalWithStart[], predecessor: RunState): void {
+function inheritSignals(ctx: RunContext, signals: readonly QueuedSignal[], predecessor: RunState): void {
   if (requireRun(ctx).function === undefined) {
     for (const signal of signals) commands.signal(ctx, { name: signal.name }, { ...signal, start: undefined })
     return

@@ -74,6 +74,7 @@ import { RUN_LOG } from '../rows/run-log.js'
 import type { JoinedStart } from '../state/node.js'
 import {
   type EarlierParses,
+  hasReceived,
   missingVersionProblem,
   needsOwnSchemas,
   type ParsedMessage,
@@ -82,8 +83,7 @@ import {
   type SentMessage,
   unwrapParsed,
 } from '../state/parsing.js'
-import type { RunEntityState } from '../state/run.js'
-import { isFinished } from '../state/run.js'
+import { isFinished, type RunEntityState } from '../state/run.js'
 import { hashOf } from '../state/value-hash.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
@@ -324,7 +324,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     parseForRun(ctx, codeOf(requireRun(ctx).version)?.runSchemas, message)
   function sendSignal(ctx: RunContext, fields: RunFields<'signal'>, start?: JoinedStart): void {
     const { name, data, atMs, idempotencyKey, question } = fields
-    const parsed = parse(ctx, { name, data })
+    const parsed = parse(ctx, { name, data, idempotencyKey })
     if (requireRun(ctx).function !== undefined)
       return queueSignal(ctx, { name, data, atMs, idempotencyKey, question, start, ...parsed })
     if (question !== undefined)
@@ -363,15 +363,17 @@ function parseForRun(ctx: RunContext, schemas: RunSchemas | undefined, message: 
   const run = requireRun(ctx)
   const { definition, driverData } = HandlerContext.senderOf(ctx)
   const { checkedHash, parsedByWorker } = (driverData ?? {}) as EarlierParses
-  const mayBeTaken = needsOwnSchemas(run, message.name)
+  // A retry is answered like the first attempt, whatever has been deployed since.
+  if (hasReceived(run, message)) return { value: message.data }
   const parse = () => {
-    if (schemas !== undefined || !mayBeTaken)
+    if (schemas !== undefined || !needsOwnSchemas(run, message))
       return run.function === undefined ? parseData(schemas, message) : parseMessage(definition.type, schemas, message)
     if (parsedByWorker === undefined) throw versionChanged(missingVersionProblem(definition.type, ctx.id, run))
     return unwrapParsed(parsedByWorker, message)
   }
   const parsed = parse()
-  if (checkedHash === undefined || isFinished(run.status) || checkedHash === hashOf([parsed.value])) return parsed
+  if (checkedHash === undefined || isFinished(run.status)) return parsed
+  if (checkedHash === hashOf([parsed.value])) return { ...parsed, isChecked: true }
   const problem = `version ${run.version} of the workflow, which ${ctx.id} uses, parses ${message.name} into another value than the access rule has seen`
   throw versionChanged(`${problem}; keep its schema while such runs are open, and give the new form a new name`)
 }

@@ -62,6 +62,8 @@ export interface InboxSignal extends Pick<JournalOutcome, 'value' | 'bytes' | 'o
   readonly address: string
   /** Set if the signal is the outcome of this step. */
   readonly node?: number
+  /** The last undelivered timeout that has passed before the signal came, and which the signal must not overtake. */
+  readonly after?: string
 }
 
 /** An open step that waits for the next message of a handler. `key` comes from `listenerKeyOf`. */

@@ -68,11 +68,11 @@ export function recordFunctionReport(ctx: RunContext, report: FunctionReport): s
   const run = asFunctionRun(requireRun(ctx))
   ctx.emit('jobReported', { host, serial, sequence })
   recordReplayByJob(ctx, run, report)
-  const warning = sequence === 1 && heldBackWarning(HandlerContext.senderOf(ctx).definition, run)
-  if (warning && !run.function.warnings.includes(warning)) ctx.emit('warned', { at: ctx.nowMs, error: warning })
   const isSuperseded = false
   const completed = recordResults(ctx, report.results, isSuperseded)
   const refusal = withEffects(ctx, () => recordTurns(ctx, run, report, completed))
+  const warning = report.state === 'idle' && heldBackWarning(HandlerContext.senderOf(ctx).definition, run)
+  if (warning && !run.function.warnings.includes(warning)) ctx.emit('warned', { at: ctx.nowMs, error: warning })
   // After a refusal, do not end the job yet. It learns of the refusal from the reply, and ends with a further report
   // that has the refusal as its fault.
   if (refusal === undefined && mayEnd(run, report)) endJob(ctx, run, report)

@@ -20,6 +20,7 @@ import {
   deliverableSteps,
   listenerKeyOf,
   signalFor,
+  undeliveredTimeouts,
 } from '../reducers/inbox.js'
 import type { StoredOutcome } from '../rows/journal.js'
 import { roundCauseOf, stepKeysOf } from '../state/causes.js'
@@ -89,10 +90,13 @@ function inboxOf(run: FunctionRun): InboxSignal[] {
   if (signals.length === 0 || phase.name !== 'active' || !hasNextTurn) return []
   const index = indexOf(run)
   const receivers = new Map(index.members('matched').map((node) => [signalFor(run, node), node.number]))
+  const timeouts = undeliveredTimeouts(run)
   const inbox = acknowledgedSignalsOf(run).map((signal) => {
     const { name, value, bytes, origin } = signal
     const node = receivers.get(signal)
-    return { name, address: addressKey(signal), value, bytes, ...(origin && { origin }), ...(node && { node }) }
+    const after = timeouts.findLast(({ dueAt }) => dueAt < signal.at)?.name
+    const optional = { ...(origin && { origin }), ...(node && { node }), ...(after && { after }) }
+    return { name, address: addressKey(signal), value, bytes, ...optional }
   })
   const handled = new Set(index.members('listeners').map(({ spec }) => addressOfWait(spec)))
   return inbox.every(({ address }) => handled.has(address)) ? [] : inbox

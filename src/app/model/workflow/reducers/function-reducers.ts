@@ -26,7 +26,6 @@ import {
   type SignalKey,
 } from '../state/run.js'
 import { setStatus, touch } from '../state/status.js'
-import { startAction } from '../steps/action.js'
 import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { giveUpCleanup } from './advance-function.js'
@@ -47,6 +46,8 @@ export interface ContinuedEvent {
   readonly inputVersion?: number
   /** For a first round, the run's input as this version has parsed it. */
   readonly inputs?: NodeSpec['inputs']
+  /** The inbox as this version has parsed it. */
+  readonly signals?: readonly QueuedSignal[]
 }
 
 /** What a replay has found out. A field is missing if it has not changed. */
@@ -142,11 +143,6 @@ export const functionReducers = {
     run.function.mustCheckHandlers = true
     advance(run, at)
   }),
-  /** A sender waits for a worker with the run's version. A queued job makes a runner start the release that has it. */
-  workerRequested: reducer((run, { at }: { at: number }) => {
-    startAction(run, functionNodeOf(run), at)
-    advance(run, at)
-  }),
   /** A round that has not taken its first turn starts over under another version. */
   versionChanged: reducer(versionChanged),
 }
@@ -223,7 +219,10 @@ function leaveBehind(run: FunctionRun, node: ChildrenNode): ChildrenNode {
   }
 }
 
-function versionChanged(run: FunctionRun, { at, version, target, inputVersion, inputs }: ContinuedEvent): void {
+function versionChanged(
+  run: FunctionRun,
+  { at, version, target, inputVersion, inputs, signals }: ContinuedEvent,
+): void {
   const { spec, jobNumber, asked } = functionNodeOf(run)
   const functionNode = Object.assign(newFunctionNode({ ...spec, target, ...(inputs && { inputs }) }, at), {
     jobNumber,
@@ -233,6 +232,7 @@ function versionChanged(run: FunctionRun, { at, version, target, inputVersion, i
   run.nodes = { [FUNCTION_NODE]: functionNode, ...Object.fromEntries(leftBehind) }
   run.version = version
   if (inputVersion !== undefined) run.function.inputVersion = inputVersion
+  if (signals !== undefined) run.function.signals = [...signals]
   delete run.function.hasDiverged
   advance(run, at)
 }

@@ -74,6 +74,14 @@ export function reorderWaits(run: FunctionRun, at: number): void {
   }
 }
 
+/** Returns the waits with a deadline that have ended or expired, and that the function has yet to hear of, earliest first. */
+export function undeliveredTimeouts(run: FunctionRun): { name: string; dueAt: number }[] {
+  return [...run.function.ready.map((number) => nodeAt(run, number)), ...indexOf(run).members('expired')]
+    .filter(({ spec }) => spec.ms !== undefined)
+    .map(({ name, spec, startedAt, updatedAt }) => ({ name, dueAt: dueTimeOf(spec, startedAt ?? updatedAt) }))
+    .sort((a, b) => a.dueAt - b.dueAt)
+}
+
 function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
   const { ready, warnings, newWarnings } = run.function
   if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN_WARNING)) return

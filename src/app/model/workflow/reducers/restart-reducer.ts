@@ -21,6 +21,7 @@ import {
   hasResult,
   nodeAt,
   nodesOf,
+  type QueuedSignal,
   type RunState,
   reopen,
 } from '../state/run.js'
@@ -58,6 +59,8 @@ export interface RestartedEvent {
   /** The steps from this number on are withdrawn. */
   readonly firstNumber: number
   readonly redeliveries: readonly Redelivery[]
+  /** See `RestartPlan.requeued`. */
+  readonly requeued?: readonly QueuedSignal[]
   /**
    * The numbers of the waits to open again. A *wait* is a step that does no work, such as a sleep or a `ctx.condition`.
    *
@@ -72,9 +75,10 @@ export interface RestartedEvent {
 }
 
 export function restarted(run: FunctionRun, event: RestartedEvent): void {
-  const { at, firstNumber, redeliveries, reopened, discarded, keepsFirstTurn } = event
+  const { at, firstNumber, redeliveries, requeued = [], reopened, discarded, keepsFirstTurn } = event
   const state = run.function
   if (discarded !== undefined) run.discarded = joinDiscarded(run.discarded, discarded)
+  state.signals.unshift(...requeued)
   delete state.offer
   delete state.late
   delete state.closedUpdates

@@ -180,7 +180,7 @@ export interface WaitNode extends BaseNode {
   /** How often a restart input has been set. */
   restarts?: number
   /** Set once a graph's signal was sent, except by Holdfast 0.4. */
-  sent?: { readonly start?: JoinedStart } & Pick<JournalOutcome, 'origin'>
+  sent?: { readonly start?: JoinedStart; readonly isChecked?: true } & Pick<JournalOutcome, 'origin'>
 }
 
 /**

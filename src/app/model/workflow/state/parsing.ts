@@ -7,15 +7,19 @@ import { messageOf, RejectedError, rejectionOutcome, unwrapOutcome } from '../..
 import { validate } from '../../entity/schema.js'
 import { expectDeclared, messageSchemaOf, type RunSchemas } from '../api/run-schemas.js'
 import { copyIntoRun } from '../graphs/builder.js'
+import { versionChanged } from '../graphs/versions.js'
 import { cloneRunValue, isLargeValue } from '../rows/large-values.js'
-import { type Address, isFinished, nodesOf, type QueuedSignal, type RunState } from './run.js'
+import { digest } from './digest.js'
+import { type Address, isFinished, nodesOf, type QueuedSignal, type RunState, sentDataOf } from './run.js'
+import { sizeOf } from './sizes.js'
 
 /** A signal or an update, as it was sent. */
 export interface SentMessage extends Address {
   readonly data?: unknown
+  readonly idempotencyKey?: string | undefined
 }
 
-export type ParsedMessage = Pick<QueuedSignal, 'value' | 'isEmpty' | 'origin'>
+export type ParsedMessage = Pick<QueuedSignal, 'value' | 'isEmpty' | 'isChecked' | 'origin'>
 
 /** What a worker has made of a message: a `ParsedMessage` as the reply, or an error. */
 export type ParseOutcome = Outcome | { readonly issues: ValidationError['issues'] }
@@ -51,6 +55,18 @@ export function parseData(schemas: RunSchemas | undefined, message: SentMessage)
   return { value, ...(isEmpty && { isEmpty }), ...(!isEqualValue(data, value) && { origin: { sent: [data] } }) }
 }
 
+/** Returns an unread message as another version parses it, with `parse`. It throws if that version cannot take it. */
+export function parseForOtherVersion(
+  signal: QueuedSignal,
+  parse: (message: SentMessage) => ParsedMessage,
+): QueuedSignal {
+  const { value, origin: _origin, isEmpty: _isEmpty, ...kept } = signal
+  const parsed = parse({ ...kept, data: sentDataOf(signal) })
+  if (isEqualValue(parsed.value, value)) return signal
+  if (signal.isChecked) throw versionChanged(`${describe(signal)} would differ from what its access rule has seen`)
+  return { ...kept, ...parsed, bytes: sizeOf(describe(signal), parsed) }
+}
+
 export function parseOutcomeOf(error: unknown): ParseOutcome {
   if (error instanceof ValidationError) return { issues: error.issues }
   return error instanceof RejectedError
@@ -73,11 +89,19 @@ export function parseValue(what: string, schema: Schema, value: unknown): unknow
   return copyIntoRun(what, validate(what, schema, cloneRunValue(value)))
 }
 
-/** Whether the run may still take a message of this name, for which its version may have a schema. */
-export function needsOwnSchemas(run: RunState, name: string): boolean {
-  if (isFinished(run.status)) return false
+/** Whether the run may take this message, for which its version may have a schema. */
+export function needsOwnSchemas(run: RunState, message: SentMessage): boolean {
+  if (isFinished(run.status) || hasReceived(run, message)) return false
   if (run.function !== undefined) return run.stop === undefined && !hasResultAndIsClosed(run)
-  return nodesOf(run).some(({ spec }) => spec.type === 'signal' && spec.target === name && !spec.hasNoSchema)
+  return nodesOf(run).some(({ spec }) => spec.type === 'signal' && spec.target === message.name && !spec.hasNoSchema)
+}
+
+/** Whether the run has accepted a message with this name and idempotency key. */
+export function hasReceived(run: RunState | undefined, { name, isUpdate, idempotencyKey }: SentMessage): boolean {
+  if (idempotencyKey === undefined || run?.function === undefined) return false
+  const { signalKeys = [], openUpdates, answeredUpdates } = run.function
+  const id = digest(name, idempotencyKey)
+  return (isUpdate ? [...openUpdates, ...answeredUpdates] : signalKeys).some(([each]) => each === id)
 }
 
 function hasResultAndIsClosed(run: RunState): boolean {

@@ -114,6 +114,8 @@ export interface QueuedSignal extends SizedValue, Address, Pick<JournalOutcome, 
    * The signal was sent without data. `value` does not show that reliably, because it can then be null or undefined.
    */
   readonly isEmpty?: true
+  /** An access rule has read `value`, so no other version may parse the signal into something else. */
+  readonly isChecked?: true
   /** The id of an update. */
   readonly update?: string
   readonly start?: JoinedStart

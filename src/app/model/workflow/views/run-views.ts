@@ -242,7 +242,6 @@ const BOOKKEEPING_EVENTS = [
   'jobReported',
   'jobEnded',
   'handlerAdded',
-  'workerRequested',
   'replayed',
   'spilled',
   'failureSpilled',

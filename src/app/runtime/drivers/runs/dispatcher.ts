@@ -13,6 +13,8 @@ import { TaskQueue } from './task-queue.js'
  * that has more than this share of the limit. Keys with few tasks can still start runs.
  */
 const KEY_SHARE = 1 / 1_000
+/** Longer than the pause between the retries of a message, and than the start of a host. */
+const WORKER_REQUEST_MS = 30_000
 
 /**
  * Dispatches the tasks of all workflow shards that this host owns. It tracks the reachable workers and keeps one
@@ -31,6 +33,8 @@ export class Dispatcher {
   readonly #lost: LostTasks
   readonly #queues = new Map<string, TaskQueue>()
   readonly #outstandingByKey = new Map<string, number>()
+  /** Until when each task counts as queued, because of `requestWorker`. */
+  readonly #requested = new Map<string, number>()
   #outstanding = 0
 
   constructor(ports: AppPorts, router: Router, local: LocalWorker, values: RunValues) {
@@ -49,7 +53,18 @@ export class Dispatcher {
   }
 
   get queued(): HeartbeatRow['queued'] {
-    return Object.fromEntries([...this.#queues].filter(([, { size }]) => size > 0).map(([id, { size }]) => [id, size]))
+    const nowMs = this.#ports.clock.monotonicMs()
+    const requested = [...this.#requested].filter(([, untilMs]) => nowMs < untilMs).map(([id]) => [id, 1])
+    const waiting = [...this.#queues].filter(([, { size }]) => size > 0).map(([id, { size }]) => [id, size])
+    return Object.fromEntries([...requested, ...waiting])
+  }
+
+  /** Returns a worker for a task. Without one, the task counts as queued, so a runner starts the release that has it. */
+  requestWorker(task: string): WorkerLink | undefined {
+    const worker = this.findWorkers().find(({ tasks }) => tasks.has(task))
+    if (worker !== undefined) this.#requested.delete(task)
+    else this.#requested.set(task, this.#ports.clock.monotonicMs() + WORKER_REQUEST_MS)
+    return worker
   }
 
   /**

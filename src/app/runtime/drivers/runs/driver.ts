@@ -151,7 +151,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#values = new ShardValues(shard, dispatcher.values)
     this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
     this.#deadlocks = new DeadlockDetector(shard)
-    this.#schemas = new RemoteSchemas(shard, () => dispatcher.findWorkers())
+    this.#schemas = new RemoteSchemas(shard, dispatcher)
     this.#replays = new ReplayChecker(shard, {
       findWorkers: () => dispatcher.findWorkers(),
       jobOf: (id, run) =>

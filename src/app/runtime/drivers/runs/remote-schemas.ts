@@ -2,8 +2,6 @@ import type { Call, EntityMachine } from '../../../model/entity/machine.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
-import { withEffects } from '../../../model/workflow/effects/effects.js'
-import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import {
   missingVersionProblem,
   needsOwnSchemas,
@@ -14,20 +12,21 @@ import { functionNodeOf, type RunEntityState, type RunState } from '../../../mod
 import { type Failure, unavailable } from '../../base/messages.js'
 import type { HeldCalls } from '../../owner/driver.js'
 import type { Shard } from '../../owner/shard.js'
+import type { Dispatcher } from './dispatcher.js'
 import type { WorkerLink } from './queued-task.js'
 
 /**
- * Handles the signals and updates for runs whose version this host lacks, as after a deploy (decision 0186). A worker
- * that has the run's function parses them. Until there is one, and for a graph, the sender waits.
+ * Handles the signals and updates for functions whose version this host lacks, as after a deploy (decision 0186). A worker
+ * that has that version parses them. Until there is one, the sender waits.
  */
 export class RemoteSchemas {
   readonly #shard: Shard
-  readonly #findWorkers: () => WorkerLink[]
+  readonly #dispatcher: Dispatcher
   readonly #outcomes = new WeakMap<Call, { readonly version: number; readonly outcome: ParseOutcome }>()
 
-  constructor(shard: Shard, findWorkers: () => WorkerLink[]) {
+  constructor(shard: Shard, dispatcher: Dispatcher) {
     this.#shard = shard
-    this.#findWorkers = findWorkers
+    this.#dispatcher = dispatcher
   }
 
   outcomeFor(run: RunState | undefined, call: Call): ParseOutcome | undefined {
@@ -35,12 +34,10 @@ export class RemoteSchemas {
     return parsed?.version === run?.version ? parsed?.outcome : undefined
   }
 
-  /** If no worker can parse the call's message, asks for one, and returns a failure that makes the sender retry. */
+  /** If no worker can parse the call's message, returns a failure that makes the sender retry. */
   maybeDefer({ key, state }: EntityMachine, call: Call): Failure | null {
     const { run } = state as RunEntityState
     if (run === undefined || this.#unparsedIn(run, call) === undefined || this.#workerFor(run)) return null
-    const takesTurns = run.function !== undefined && run.function.phase.name !== 'closed' && !run.isWaiting
-    if (takesTurns && functionNodeOf(run).status === 'pending') this.#shard.activations.get(key.id)?.step(requestWorker)
     return unavailable(missingVersionProblem(key.shard.type, key.id, run))
   }
 
@@ -63,19 +60,15 @@ export class RemoteSchemas {
   }
 
   #unparsedIn(run: RunState, call: Call): SentMessage | undefined {
+    if (run.function === undefined) return undefined
     const isHosted = workflowOf(this.#shard.definition).hostedVersions.includes(run.version)
     const message = isHosted || this.outcomeFor(run, call) !== undefined ? undefined : messageIn(call)
-    return message && needsOwnSchemas(run, message.name) ? message : undefined
+    return message && needsOwnSchemas(run, message) ? message : undefined
   }
 
   #workerFor(run: RunState): WorkerLink | undefined {
-    if (run.function === undefined) return undefined
-    return this.#findWorkers().find(({ tasks }) => tasks.has(functionNodeOf(run).spec.target))
+    return this.#dispatcher.requestWorker(functionNodeOf(run).spec.target)
   }
-}
-
-function requestWorker(ctx: RunContext): void {
-  withEffects(ctx, () => ctx.emit('workerRequested', { at: ctx.nowMs }))
 }
 
 /** Malformed arguments give undefined, and are left for the command to reject. */

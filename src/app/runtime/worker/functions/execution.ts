@@ -88,7 +88,8 @@ const CONTINUE_MARK = '#continueAsNew'
 const UNWINDING_MARK = '#unwinding'
 /** The mark of a turn that has refused an update without calling its handler. */
 const SKIPPED_MARK = '#skipped'
-const QUEUED_ADVICE = 'a handler gets its queued signals before onSignal returns, so declare its variables first'
+const QUEUED_ADVICE =
+  'a handler gets its queued signals before onSignal returns, so declare its variables first, or use ctx.waitForSignal to take just one'
 const EMPTY_INBOX: Inbox = { signals: [] }
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'

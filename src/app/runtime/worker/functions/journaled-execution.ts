@@ -211,8 +211,7 @@ export class JournaledExecution {
       // Second, the value may be only a reference to a *large value*, which is stored outside the journal. The function
       // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
-      // The inbox is older than an early outcome, so the run checks whether such a turn has missed a signal.
-      const signals = delivery?.isEarly ? [] : inbox.filter(({ node }) => node === undefined || node !== delivery?.node)
+      const signals = this.#signalsFor(delivery, inbox)
       const actions = await this.#runUserCode(() =>
         execution.takeTurn(nowMs(), loaded && this.#annotated(loaded, delivery), {
           signals,
@@ -286,6 +285,16 @@ export class JournaledExecution {
   async readPublished(): Promise<PublishedValue[]> {
     const values = await this.#runUserCode(async () => this.#execution.publications.takeChanges())
     return this.#execution.fault === null ? (values ?? []) : []
+  }
+
+  /** Returns the signals that a new handler may take in this delivery's turn. */
+  #signalsFor(delivery: Delivery, inbox: readonly InboxSignal[]): readonly InboxSignal[] {
+    if (delivery === undefined) return inbox
+    // The inbox is older than an early outcome, so the run checks whether such a turn has missed a signal.
+    if (delivery.isEarly) return []
+    const others = inbox.filter(({ node }) => node !== delivery.node)
+    const end = others.findIndex(({ after }) => after && after !== delivery.step && this.#execution.isOpen(after))
+    return end < 0 ? others : others.slice(0, end)
   }
 
   #annotated(outcome: JournalOutcome, delivery: Delivery): DeliveredOutcome {

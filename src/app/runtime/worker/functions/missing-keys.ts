@@ -26,7 +26,8 @@ export function findMissingKey(
   const inputPath = missingInInput(call, sentInput)
   if (inputPath !== undefined) return describe('the input', inputPath)
   for (const message of [...receivedMessagesOf(turns), ...queued]) {
-    const path = missingPath(messageSchemaOf(call.schemas, message), message.value, [sentDataOf(message)])
+    const { given, required } = keysFor(messageSchemaOf(call.schemas, message), sentDataOf(message))
+    const path = [...given, ...required].find((each) => lacks(message.value, each))
     if (path !== undefined) return describe(`the ${message.isUpdate ? 'update' : 'signal'} ${message.name}`, path)
   }
   return undefined
@@ -35,11 +36,10 @@ export function findMissingKey(
 function missingInInput(call: FunctionCall, sent: StoredValues['sentInput']): Path | undefined {
   const schema = call.schemas?.input
   const input = inputOf(call)
-  if (sent === undefined || isLargeValue(sent[0])) return missingPath(schema, input)
-  const path = missingPath(schema, input, sent)
-  if (!call.isContinued) return path
-  // A later round is free to leave out an optional field that the run was started with.
-  return path !== undefined && lacks(sent[0], path) ? path : missingPath(schema, input)
+  const ofSent = sent === undefined || isLargeValue(sent[0]) ? undefined : keysFor(schema, sent[0])
+  // A later round may have another shape than the first. That the schema rejects a parsed value means nothing.
+  const { given } = ofSent === undefined || call.isContinued ? keysFor(schema, input) : ofSent
+  return [...given, ...(ofSent?.required ?? [])].find((path) => lacks(input, path))
 }
 
 function receivedMessagesOf(turns: readonly JournalTurn[]): StoredValues['queued'] {
@@ -51,20 +51,18 @@ function receivedMessagesOf(turns: readonly JournalTurn[]): StoredValues['queued
     .map((outcome) => ({ ...outcome, name: messageNameOf(outcome.step), isUpdate: outcome.update !== undefined }))
 }
 
-/** Without `sent`, the stored value stands in for it. A rejection then means nothing, because of transforms. */
-function missingPath(schema: Schema | undefined, stored: unknown, sent?: readonly [unknown]): Path | undefined {
-  if (schema === undefined) return undefined
-  const [sample] = sent ?? [stored]
+/** Returns the keys in the schema's result for a value, or else those for whose lack it rejects the value. */
+function keysFor(schema: Schema | undefined, sample: unknown): { given: Path[]; required: Path[] } {
+  const none = { given: [], required: [] }
+  if (schema === undefined) return none
   try {
     const { value, issues } = validationResultOf('the value', schema, cloneRunValue(sample))
-    if (issues !== undefined && sent === undefined) return undefined
-    const rejected = issues
-      ?.map(({ path = [] }) => path.map((part) => Object(part).key ?? part))
-      .filter((path) => lacks(sample, path))
-    return (rejected ?? pathsIn(value)).find((path) => lacks(stored, path))
+    if (issues === undefined) return { ...none, given: pathsIn(value) }
+    const rejected = issues.map(({ path = [] }) => path.map((part) => Object(part).key ?? part))
+    return { ...none, required: rejected.filter((path) => lacks(sample, path)) }
   } catch {
     // A transform may throw if it gets something else than it was written for.
-    return undefined
+    return none
   }
 }
 

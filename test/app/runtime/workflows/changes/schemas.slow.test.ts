@@ -16,6 +16,7 @@ import { errorOf } from '../../entities/fixtures.js'
 import { graphWhen, hasStep, withHost, workerOf } from '../fixtures.js'
 
 const echo = task('echo', (_, value: unknown) => value)
+const clock = { defer: queueMicrotask, monotonicMs: () => 0 }
 const cents = z.number().transform((dollars) => 100 * dollars)
 const Order = z.object({ price: cents })
 const WithSeats = Order.extend({ seats: z.number().default(1) })
@@ -62,7 +63,6 @@ describe('under a changed schema, an open run', () => {
         await graphWhen(cluster, run, hasStep('go'))
 
         const modules = [orderOf(place, after), echo]
-        const clock = { defer: queueMicrotask, monotonicMs: () => 0 }
         const { diverged } = await replayOpenRuns({ db: cluster.db, app: 'test', clock }, modules, 'all')
         expect(diverged.map(({ difference }) => difference).join()).toMatch(report)
 
@@ -102,7 +102,18 @@ describe('a message to a run whose version its owner lacks', () => {
     }),
   )
 
-  it('waits until the version of a graph is hosted again', () =>
+  it('needs no worker if it repeats one that the run has accepted', () => {
+    const planOf = (version: number) => workflow('plan', { shards: 1, version }, (ctx) => ctx.waitForSignal('end'))
+    return withHost([planOf(1)], async ({ app, hosts }) => {
+      const run = await app.start('plan')
+      await run.signal('tip', 1, { idempotencyKey: 'a' })
+      await hosts[0]!.restart({ modules: [planOf(2)] })
+      await run.signal('tip', 1, { idempotencyKey: 'a' })
+      expect((await run.graph()).unreadSignals).toHaveLength(1)
+    })
+  })
+
+  it('is refused until the version of a graph is hosted again', () =>
     withHost([graphOf(1, { tip: cents })], async ({ app, hosts }) => {
       const run = await app.start('tip')
       await hosts[0]!.restart({ modules: [graphOf(2, { tip: Amount })] })
@@ -173,6 +184,40 @@ describe('a run that continues as new', () => {
       },
       1,
     ))
+})
+
+it('a rollback from a broken version parses the input and the signals that no code has seen', () => {
+  const first = workflow('order', { shards: 1, input: Order, signals: { item: Order } }, async (ctx, order) => [
+    order,
+    await ctx.waitForSignal('item'),
+  ])
+  const broken = workflow('order', { shards: 1, version: 2, input: Renamed, signals: { item: Renamed } }, async () =>
+    JSON.parse('{'),
+  )
+  return withHost([broken], async ({ app, cluster, hosts }) => {
+    const run = await app.start('order', { price: 1 }, { signal: { name: 'item', data: { price: 2 } } })
+    await graphWhen(cluster, run, hasStep('function', 'stuck'))
+    await hosts[0]!.restart({ modules: [first] })
+    const { result } = await graphWhen(cluster, run, ({ status }) => status === 'completed')
+    expect(result).toEqual([{ price: 100 }, { price: 200 }])
+  })
+})
+
+it('a later round that has another shape than the first is not reported', () => {
+  const input = z.union([
+    z.object({ phase: z.literal('trial'), days: z.number().default(7) }),
+    z.object({ phase: z.literal('paid') }),
+  ])
+  const plan = workflow('plan', { shards: 1, input }, async (ctx, { phase }) =>
+    phase === 'trial' ? ctx.continueAsNew({ phase: 'paid' }) : ctx.waitForSignal('end'),
+  )
+  return withHost([plan], async ({ app, cluster }) => {
+    await graphWhen(cluster, await app.start(plan, { phase: 'trial' }), hasStep('end'))
+    expect(await replayOpenRuns({ db: cluster.db, app: 'test', clock }, [plan], 'all')).toMatchObject({
+      checked: 1,
+      diverged: [],
+    })
+  })
 })
 
 describe('the output schema', () => {
