@@ -1,8 +1,4 @@
-/**
- * The public types of the builder `w`, with which the function of a graph declares its steps.
- *
- * A *compensation* is a step that undoes another step if the run fails or is cancelled.
- */
+/** The public types of the builder `w`, with which the function of a graph declares its steps. */
 
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'

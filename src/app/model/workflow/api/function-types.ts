@@ -1,10 +1,7 @@
 /**
  * The public types of a workflow function: its options, and the `ctx` through which it asks for steps.
  *
- * A *step* is a piece of work or a wait whose outcome is stored. After a crash or a long wait, the function is
- * *replayed*: called again, with the stored outcomes. An *inline step* is the body of a `ctx.step` or
- * `ctx.transaction`. A *round* lasts until the function returns or calls `continueAsNew`. A *restore* resets the
- * cluster to a backup. Afterwards, a run repeats the steps that were lost.
+ * After the cluster is restored from a backup, a run repeats the steps that were lost.
  */
 
 import type { Transaction } from '../../../../client/transactions/types.js'

@@ -1,11 +1,4 @@
-/**
- * The public types with which callers start runs, list them, and work with a single one.
- *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. A function's *round* lasts until it returns or continues as new. In a *turn*, a workflow function receives
- * the outcome of one step, and runs until it has to wait again. A run is *stuck* while a step that has failed
- * permanently waits for a repair.
- */
+/** The public types with which callers start runs, list them, and work with a single one. */
 
 import type { Duration } from '../../../../common/base/duration.js'
 import type {

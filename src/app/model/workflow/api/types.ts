@@ -1,10 +1,6 @@
 /**
  * The public types that graphs and workflow functions share: their options, and what users read of a run, such as its
  * status, graph, history and journal.
- *
- * A *graph* declares all its steps at the start. A *workflow function* asks for steps as it runs, and is replayed from
- * its *journal*, the stored outcomes of those steps. Its *round* lasts until it returns or continues as new. A
- * *compensation* is a step that undoes another step if the run fails or is cancelled.
  */
 
 import type { Duration } from '../../../../common/base/duration.js'

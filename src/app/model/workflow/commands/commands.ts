@@ -3,11 +3,6 @@
  * run's state and then emits events for the reducers.
  *
  * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
- *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. A *node* is the state of one step of the run. A step is *stuck* if it has failed permanently and waits for
- * an operator's repair. A *compensation* is a step that undoes another step if the run fails or is cancelled. A graph's
- * *restart input* is a value that an operator sets in order to run a task again, with all that follows it.
  */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'

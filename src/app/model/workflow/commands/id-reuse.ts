@@ -3,8 +3,7 @@
  * end, and 'ifFailed' only after an end without a result.
  *
  * The entity that holds the run stays, with its log, so a repeated call is still recognized. The new run has a later
- * `startedAt`, which gives it its own journal. It also has another *cause*, the hash from which its idempotency keys
- * and the ids of its children derive.
+ * `startedAt`, which gives it its own journal. It also has another cause, and so other idempotency keys and child ids.
  */
 
 import type { Commit } from '../../entity/commit.js'

@@ -1,10 +1,8 @@
 /**
  * Turns the replies to a run's messages, and the outcomes of its children, into events.
  *
- * A message is *settled* once it has a reply, a rejection or a failure. A map starts one child run for each *item* of a
- * list, and a `child` step counts as a map with the single item 0. Each message from a child carries its *tag*, which
- * names the step that has started it. A child's id is generated from the step and item, unless the workflow's code has
- * chosen one. A child is *open* until its outcome has arrived.
+ * Each message from a child carries its *tag*, which names the step that has started it. A child's id is generated from
+ * the step and item, unless the workflow's code has chosen one.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'

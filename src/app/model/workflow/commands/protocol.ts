@@ -54,8 +54,8 @@ interface StepValue {
 
 interface RestartFromInput {
   /**
-   * The name of a *restart input*: a value of a graph that makes a task run again when it is set. If the name is
-   * missing, the rejection lists the names.
+   * The name of a restart input: a value of a graph that makes a task run again when it is set. If the name is missing,
+   * the rejection lists the names.
    */
   readonly step: string | undefined
   readonly value: unknown

@@ -1,10 +1,8 @@
 /**
  * Works out what the restart of a workflow function takes back (decision 0083). A restart is like a reset in Temporal.
  *
- * In a *turn*, the function receives the outcome of one step, and then asks for new steps until it has to wait again.
- * The *journal* lists the turns since the function started or last continued as new, which is its current *round*. A
- * turn can also end open steps: it *cancels* those that have lost a race, and *closes* the waits that it no longer
- * needs, such as a condition that now holds.
+ * Besides asking for new steps, a turn can end open ones: it *cancels* those that have lost a race, and *closes* the
+ * waits that it no longer needs, such as a condition that now holds.
  *
  * A restart *withdraws* the turn in which the function asked for the named step, and all later turns, along with the
  * steps that they asked for. All other steps are *kept*. Say that turn 1 asks for A, and turn 2 receives the result of

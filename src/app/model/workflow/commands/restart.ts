@@ -1,10 +1,9 @@
 /**
  * The command that takes a workflow function back to an earlier point, like a reset in Temporal (decision 0083).
  *
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The *journal*
- * is the stored list of turns. A restart *withdraws* one turn and all later ones, with the steps that they asked for,
- * and *keeps* the other steps. The caller has read the journal and sends a `RestartPlan`. This file checks that plan
- * against the steps in the run's state.
+ * A restart withdraws one turn and all later ones, with the steps that they asked for, and keeps the other steps. The
+ * caller has read the journal and sends a `RestartPlan`. This file checks that plan against the steps in the run's
+ * state.
  *
  * With `force`, the operator accepts that running work is aborted, that effects are repeated, and that signals are
  * forgotten.

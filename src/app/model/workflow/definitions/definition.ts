@@ -3,9 +3,9 @@
  * commands are built in, and call the user's code only to build the graph of a new run and to validate what callers
  * send.
  *
- * Every run has a *graph*, the list of its steps. The graph of a workflow function has a single task, the function
- * itself. A *root* run is started by a caller, and a child by another run, whose *pins* name the versions of the code
- * that the child must use.
+ * Every run has a graph, the list of its steps. The graph of a workflow function has a single task, the function
+ * itself. A root run is started by a caller, and a child by another run, whose pins name the versions of the code that
+ * the child must use.
  */
 
 import {

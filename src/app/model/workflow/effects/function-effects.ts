@@ -3,8 +3,8 @@
  * all, results and failures that the function has yet to receive are *spilled*: moved from the state, whose size is
  * limited, to rows of their own.
  *
- * The effects also write *intent rows*: a step of `ctx.transaction` can commit only while its intent row exists. They
- * put new warnings into the history, and start the next *round* of a function that has continued as new.
+ * The effects also write intent rows: a step of `ctx.transaction` can commit only while its intent row exists. They put
+ * new warnings into the history, and start the next round of a function that has continued as new.
  */
 
 import { HandlerContext } from '../../entity/context.js'

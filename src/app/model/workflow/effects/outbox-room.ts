@@ -1,8 +1,6 @@
 /**
  * Decides whether a run may send another message now. A map can have thousands of children to start, whose messages
  * would fit neither into one commit nor into the outbox.
- *
- * The *outbox* holds the messages that an entity has committed, until their receivers have answered them.
  */
 
 import type { Sender } from '../../entity/context.js'

@@ -2,11 +2,6 @@
  * Sends the messages that a run's state calls for: commands to entities, starts and cancellations to children, and its
  * outcome to its parent. Whatever does not fit into the outbox is sent by a later commit, such as the one that settles
  * an earlier message.
- *
- * The *outbox* holds committed messages until they are *settled*: answered, or given up. A map starts one child run for
- * each *item* of a list, and a `child` step counts as a map with the single item 0. A run is *stuck* while it waits for
- * a repair. A *late result* is the success of a handler whose result the run could not use, for example after a
- * timeout.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -5,10 +5,9 @@
  * `syncPermits` compares that with the permits that the run has, and sends the requests and releases. So no way of
  * ending an attempt can forget to release its permits.
  *
- * A *permit* is the permission to start, which a concurrency or rate limit grants. Each limit and key has an entity,
- * its *limiter*, which answers `acquire` with a grant or with a position in its queue. A queued request is granted
- * later, with the command `permitGranted`. A `Holder` is the number of a step, or `WHOLE_RUN`. It is a *waiter* until
- * it has all its permits. A *tag* names a permit in these messages.
+ * A limiter answers `acquire` with a grant or with a position in its queue. A queued request is granted later, with the
+ * command `permitGranted`. A `Holder` is the number of a step, or `WHOLE_RUN`. A *tag* names a permit in these
+ * messages.
  */
 
 import { HandlerContext } from '../../entity/context.js'

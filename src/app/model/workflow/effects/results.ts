@@ -2,9 +2,8 @@
  * Decides where the result of a step is stored, so that a worker encodes it once, and the run writes it once (decision
  * 0119).
  *
- * A graph keeps results in its state, so their events have them. A workflow function reads them from its *journal*, the
- * rows from which it is replayed. So the bytes go straight into a row there, and the event has only their size, as
- * `spilledBytes`.
+ * A graph keeps results in its state, so their events have them. A workflow function reads them from its journal. So
+ * the bytes go straight into a row there, and the event has only their size, as `spilledBytes`.
  */
 
 import { processWide } from '../../../../common/base/process-wide.js'

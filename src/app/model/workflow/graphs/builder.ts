@@ -1,10 +1,9 @@
 /**
- * The builder `w`, with which the user's function describes the *graph* of a run: its steps, or *nodes*, and their
- * inputs. Nothing runs here. Each call such as `w.run` appends a node, and returns a `Ref`, a placeholder for that
- * node's future value. Passing a `Ref` to another step makes an *edge* between the two.
+ * The builder `w`, with which the user's function describes the graph of a run. Nothing runs here. Each call such as
+ * `w.run` appends a node, and returns a `Ref`, a placeholder for that node's future value. Passing a `Ref` to another
+ * step makes an edge between the two.
  *
- * Workflow functions reuse `stepBuilder` and `compensationBuilder` with their own `AddNode`. A *compensation* is a step
- * that undoes another if the run fails or is cancelled.
+ * Workflow functions reuse `stepBuilder` and `compensationBuilder` with their own `AddNode`.
  */
 
 import {

@@ -1,9 +1,8 @@
 /**
  * The stored form of a run's graph, and its validation.
  *
- * A *graph* lists the steps of a run, its *nodes*, with their inputs. An input is a plain value, or an *edge* to the
- * node that supplies the value. A *compensation* is a node that undoes another. A *restart input* is a node whose value
- * an operator sets in order to run one task again.
+ * A *graph* lists the steps of a run, its nodes, with their inputs. An input is a plain value, or an *edge* to the node
+ * that supplies the value. A *restart input* is a node whose value an operator sets in order to run one task again.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -80,7 +79,10 @@ export interface NodeSpec {
    * zeros are left out. The maps of graphs, and those that 0.4.0 has stored, lack it.
    */
   readonly earlierOccurrences?: readonly number[]
-  /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
+  /**
+   * Set for a *compensation*, a step that undoes another step and starts only if the run fails or is cancelled. This is
+   * the index of the node that it undoes.
+   */
   readonly compensates?: number
   /** The concurrency and rate limits that must admit each attempt. */
   readonly limits?: readonly LimitSpec[]

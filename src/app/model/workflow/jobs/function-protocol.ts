@@ -1,13 +1,9 @@
 /**
- * The messages between the worker that runs a workflow function, as a *job*, and the host that owns its run (decision
+ * The messages between the worker that runs a workflow function, as a job, and the host that owns its run (decision
  * 0083).
  *
  * The job begins with a `FunctionStart`. It then sends one `FunctionReport` at a time, and each `FunctionReply` has its
- * next work. That work is to take *turns*, each of which delivers the outcome of one step to the function, and to run
- * *inline steps*, the bodies of `ctx.step` and `ctx.transaction`.
- *
- * The *journal* is the stored list of turns, from which the function is replayed. It starts empty in each *round*, that
- * is, whenever the function continues as new.
+ * next work. That work is to take turns and to run inline steps.
  */
 
 import type { JournalOutcome } from '../api/types.js'
@@ -19,10 +15,7 @@ import type { JobId, JobOutcome } from './jobs.js'
 
 /** The arguments of a function's job. They may come from a state that is not committed yet. */
 export interface FunctionStart {
-  /**
-   * Identifies the owner's *claim*: its period of ownership of the run's shard. Only that claim accepts the job's first
-   * report.
-   */
+  /** Identifies the owner's claim of the run's shard. Only that claim accepts the job's first report. */
   readonly claimId: string
   readonly input: unknown
   readonly inputVersion?: number

@@ -1,12 +1,10 @@
 /**
- * Handles the reports of a *job*, one execution of a workflow function on a worker. This code runs on the host that
- * owns the run (decision 0083).
+ * Handles the reports of a workflow function's job. This code runs on the host that owns the run (decision 0083).
  *
  * A report has three parts, which one commit records in this order:
- * - The results of *inline steps*: the bodies of `ctx.step` and `ctx.transaction`, which the job runs itself.
- * - The *turns* that the function has taken. In each, it received the outcome of one step and ran until it had to wait
- *   again. turns.ts appends them to the *journal*, from which the function is replayed.
- * - Whether the job wants to end, and its *fault*: the error, if any, that keeps the function from going on.
+ * - The results of the inline steps that the job has run.
+ * - The turns that the function has taken. turns.ts appends them to the journal.
+ * - Whether the job wants to end, and its fault, if any.
  *
  * The reply has the job's next work (function-work.ts).
  */
@@ -33,8 +31,8 @@ import { appendEntries, recordTurns } from './turns.js'
  *
  * A host may dispatch a job, and then lose the shard before it has committed the state that the job started from. That
  * job may have seen outcomes which the run does not have, and must not write. So a first report must name the current
- * *claim* (the host's period of ownership), and the journal's current length (`entries`). `claimId` is the current
- * claim, or null if the job has been given to another worker.
+ * claim, and the journal's current length (`entries`). `claimId` is the current claim, or null if the job has been
+ * given to another worker.
  */
 export function classifyReport(
   run: RunState | undefined,
@@ -122,7 +120,7 @@ function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault 
  * whether it did.
  *
  * If the turn that delivered the failure is already in the journal, `withdraws` is its index. That turn is then
- * *withdrawn*: replays skip it, so the function can receive the step's new outcome after the repair.
+ * withdrawn: replays skip it, so the function can receive the step's new outcome after the repair.
  */
 function maybeBlameStep(
   ctx: RunContext,

@@ -1,11 +1,8 @@
 /**
  * What the owner of a run tells the worker that runs its workflow function: the outcomes to deliver to the function,
- * and the inline steps (the bodies of `ctx.step` and `ctx.transaction`) to run.
+ * and the inline steps to run.
  *
- * A *job* is one execution of the function on a worker. In a *turn*, a workflow function receives the outcome of one
- * step, and runs until it has to wait again. The *journal* is the stored list of turns, and `entries` is its length. A
- * value is *spilled* when it is moved from the run's state, whose size is limited, to a row of its own. The function is
- * *unwinding* while it runs its `catch` and `finally` blocks after a cancellation or failure.
+ * Throughout this file, `entries` is the length of the journal.
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'

@@ -1,11 +1,9 @@
 /**
- * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
- * may be running copies of the same job, and only one result is accepted.
+ * Turns the reports of workers into events of a run. After a failover, several workers may be running copies of the
+ * same job, and only one result is accepted.
  *
- * A *notice* is a report that leaves its job open. A *late result* is the success of a handler whose result the run
- * could not use, for example after a timeout. The run records it, because its effect may need undoing. A job that was
- * lost with its host repeatedly is a *suspect*: it may be causing the crashes. A worker starts one suspect at a time,
- * to find out which one does.
+ * A *notice* is a report that leaves its job open. The run also records late results, because their effects may need
+ * undoing.
  */
 
 import { assertNever } from '../../../../common/base/assert.js'
@@ -30,7 +28,10 @@ import type { AttemptFailure } from '../steps/errors.js'
 /** A task is stuck once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
 
-/** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
+/**
+ * Identifies a *job* within a run: one attempt of a task on a worker, or one stretch of a workflow function's work
+ * there. `startedAt` distinguishes the run from deleted earlier runs with the same id.
+ */
 export interface JobId {
   readonly startedAt: number
   readonly node: number

@@ -3,8 +3,7 @@
  * maps, bytes and published values. Each check returns a message that describes the excess, or undefined if there is
  * none.
  *
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. `leaving` is
- * that step, if it leaves the state with this turn and so makes room.
+ * `leaving` is the step whose outcome the turn delivers, if it leaves the state with this turn and so makes room.
  */
 
 import { CHILDREN_MAX, NODES_MAX } from '../graphs/graph.js'
@@ -49,8 +48,8 @@ function excessOfSteps(
 }
 
 /**
- * A *map* (`ctx.map`) starts a child run for each item of a list, and its `concurrency` says how many may run at once.
- * So the sum over all maps bounds the number of their open children.
+ * A map (`ctx.map`) starts a child run for each item of a list, and its `concurrency` says how many may run at once. So
+ * the sum over all maps bounds the number of their open children.
  */
 function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: NodeState): string | undefined {
   const staying = indexOf(run).total('mapConcurrency') - (leaving?.spec.concurrency ?? 0)

@@ -1,9 +1,6 @@
 /**
- * Commits the turns that a workflow function has taken on a worker. In a *turn*, the function receives the outcome of
- * one step, and runs until it has to wait again. Each becomes an event, which changes the run, and an entry of the
- * journal, from which the function can be replayed.
- *
- * An *inline step* is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker.
+ * Commits the turns that a workflow function has taken on a worker. Each becomes an event, which changes the run, and
+ * an entry of the journal, from which the function can be replayed.
  */
 
 import { HandlerContext } from '../../entity/context.js'

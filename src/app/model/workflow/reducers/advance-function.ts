@@ -1,16 +1,10 @@
 /**
- * Advances the run of a workflow function. A *round* lasts until the function returns or continues as new, and goes
- * through three phases (decision 0121):
+ * Advances the run of a workflow function. Each round goes through three phases (decision 0121):
  *
  * - `active`: the function runs.
- * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout
- *   or a failure it is *unwinding*. After a return, its handlers and the losers of its races finish.
+ * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a
+ *   timeout or a failure it is unwinding. After a return, its handlers and the losers of its races finish.
  * - `closed`: it takes no more turns. The run stops and compensates, or waits for the steps that still do work.
- *
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The function
- * itself is a task of its run, with its *own node*, and each execution of it on a worker is a *job*. An *inline step*
- * is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker. A *wait* is a step that
- * does no work, such as a sleep, and a *handler* is a wait that passes each signal of one name to a callback.
  */
 
 import type { CancelReason } from '../api/types.js'

@@ -1,10 +1,8 @@
 /**
  * Derives all consequences of an event: which nodes start or are skipped, and the status of the run.
  *
- * A *node* is the state of one step of the run. A workflow is either a *graph*, which declares all its steps at the
- * start, or a *function*, which asks for steps as it runs. This file advances graphs, and passes functions and stopping
- * runs on. The index's *agenda* has the nodes that have changed, or whose inputs have. A node is *settled* once it has
- * ended, and *stuck* if it has failed permanently and awaits repair.
+ * This file advances graphs, and passes functions and stopping runs on. It looks only at the nodes on the index's
+ * agenda.
  */
 
 import { type Edge, isEdge, type NodeInput } from '../graphs/graph.js'

@@ -1,10 +1,7 @@
 /**
- * The events that only the runs of workflow functions have. The function runs on a worker as a *job*, which reports its
- * *turns*: in each, the function receives the outcome of one step, and runs until it has to wait again.
+ * The events that only the runs of workflow functions have. Most of them come from the reports of the function's job.
  *
- * A *round* lasts until the function returns or continues as new. The *journal* is the stored list of the turns of one
- * round, from which the function is replayed. `entries` is its length. An *inline step* is the body of a `ctx.step` or
- * `ctx.transaction`, which runs on the function's own worker. Each reducer changes the run's state, and `advance` then
+ * In these events, `entries` is the length of the journal. Each reducer changes the run's state, and `advance` then
  * derives the consequences, such as which steps start.
  */
 

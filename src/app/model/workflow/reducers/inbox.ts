@@ -1,10 +1,9 @@
 /**
  * Delivers a workflow function's signals, updates and timeouts in the order in which they came (decision 0122).
  *
- * Signals and updates are queued in the run's *inbox*. The function takes them with *waits*: steps such as
- * `ctx.signal`, a handler or a sleep. A wait that is *matched* with a signal has ended, and joins `ready`, the list of
- * the steps whose outcomes the function has yet to receive. It receives one outcome in each *turn*, and then runs until
- * it has to wait again.
+ * Signals and updates are queued in the run's inbox. The function takes them with waits, such as `ctx.signal`, a
+ * handler or a sleep. A wait that is *matched* with a signal has ended, and joins `ready`, the list of the steps whose
+ * outcomes the function has yet to receive.
  *
  * Only the oldest signal that has a wait is matched, because the turn that receives it may open and close other waits.
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.

@@ -1,9 +1,6 @@
 /**
  * The events of a run that concern its output, the stream of chunks that its steps write for `run.output()`.
  * effects/output.ts decides when they are emitted.
- *
- * A step's *writer* is the call of its handler whose chunks count as the step's output. A *reset* tells readers to
- * discard what a step has written so far, for example because it is retried.
  */
 
 import type { OutputContent } from '../rows/output-rows.js'
@@ -40,7 +37,7 @@ export function outputOfEvent(name: string, data: unknown): OutputContent[] {
 }
 
 /**
- * The name of a step in the stream. A function that has continued as new is in a later *round*, whose steps may repeat
+ * The name of a step in the stream. A function that has continued as new is in a later round, whose steps may repeat
  * earlier names. The suffix keeps a reset of such a step from discarding the earlier step's output.
  */
 export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): string {

@@ -1,9 +1,6 @@
 /**
  * The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest, such as which
  * steps start. `touch` tells the run's index that a step has changed.
- *
- * A *node* is the state of one step of the run. A workflow is either a *graph*, which declares all its steps at the
- * start, or a *function*, which asks for steps as it runs. The *outbox* has the run's undelivered messages.
  */
 
 import { NO_STEP } from '../errors/failure.js'

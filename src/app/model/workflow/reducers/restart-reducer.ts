@@ -1,12 +1,10 @@
 /**
  * Applies an operator's restart, which takes the run of a workflow function back to the moment before one of its turns.
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The *journal*
- * is the stored list of turns.
  *
- * That turn and all later ones are *withdrawn*: the steps that they asked for are forgotten, and the function takes
- * those turns again. The steps that earlier turns asked for are kept, and do not run again. If a withdrawn turn has
- * received the outcome of a kept step, that outcome is delivered again from the journal. The step has usually left the
- * state by then, so a *placeholder* node stands in for it.
+ * That turn and all later ones are withdrawn: the steps that they asked for are forgotten, and the function takes those
+ * turns again. The steps that earlier turns asked for are kept, and do not run again. If a withdrawn turn has received
+ * the outcome of a kept step, that outcome is delivered again from the journal. The step has usually left the state by
+ * then, so a placeholder node stands in for it.
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
@@ -62,7 +60,7 @@ export interface RestartedEvent {
   /** See `RestartPlan.requeued`. */
   readonly requeued?: readonly QueuedSignal[]
   /**
-   * The numbers of the waits to open again. A *wait* is a step that does no work, such as a sleep or a `ctx.condition`.
+   * The numbers of the waits to open again.
    *
    * Suppose that turn 2 began to wait for a condition, and turn 5 found it true and closed the wait. A restart before
    * turn 5 keeps that step, but must open it again. With other code, or at another time, the condition may be false.
@@ -131,9 +129,8 @@ function queueRedelivery(run: RunState, { name, number, status, entry }: Redeliv
   touch(node)
   node.delivery = 'ready'
   // `outcomeEntry` makes the function read the outcome from the journal. That is right for a completed step, for a
-  // wait, and for a placeholder, which is a timer and so no *action* (a step that does work). It is not set for an
-  // action that is still in the state and has not completed. An operator may retry that step, which then gets another
-  // outcome.
+  // wait, and for a placeholder, which is a timer and so no action. It is not set for an action that is still in the
+  // state and has not completed. An operator may retry that step, which then gets another outcome.
   if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
 }
 
@@ -150,8 +147,8 @@ function reopenStep(node: NodeState, at: number): void {
 }
 
 /**
- * Drops the updates that are still in the inbox. An *update* is a signal whose sender waits for an answer. These
- * senders were told that the function had ended without reading their updates, so it must not read them now.
+ * Drops the updates that are still in the inbox. These senders were told that the function had ended without reading
+ * their updates, so it must not read them now.
  */
 function dropUnreadUpdates(state: FunctionState): void {
   // The field `update` is the id of an update. A plain signal has none.

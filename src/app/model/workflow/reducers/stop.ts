@@ -1,11 +1,11 @@
 /**
  * A run that fails or is cancelled *stops* (decision 0063). It first waits until none of its *forward* steps, the
- * ordinary ones, is running, so that a refund cannot overtake its charge. It then runs its *compensations*, the steps
- * that undo forward steps. They run one at a time, starting with the last step's.
+ * ordinary ones, is running, so that a refund cannot overtake its charge. It then runs its compensations. They run one
+ * at a time, starting with the last step's.
  *
  * A child that is stuck in its own compensations holds back only the compensations of the step that started it
- * (decision 0088). The others *overtake* those. A step is *settled* once it has ended, and a compensation is
- * *untouched* until it is started or left to an operator.
+ * (decision 0088). The others *overtake* those. A compensation is *untouched* until it is started or left to an
+ * operator.
  */
 
 import { type ActionNode, noChildren } from '../state/node.js'

@@ -1,10 +1,8 @@
 /**
- * What a workflow function can do in one *turn*, in which it receives the outcome of one step, and runs until it has to
- * wait again.
+ * What a workflow function can do in one turn.
  *
  * The function's worker collects these actions and reports them to the run, which applies them and stores them in its
- * *journal*. A *wait* is a step that does no work, such as a sleep. A *race* is `ctx.race`, which cancels the steps of
- * the branches that lose.
+ * journal.
  */
 
 import type { JournalOutcome } from '../api/types.js'
@@ -13,9 +11,8 @@ import type { SizedValue } from '../state/node.js'
 import type { Ending } from '../state/run.js'
 
 /**
- * A step that the function has requested in this turn. A *compensation* undoes another step. It is registered in the
- * same turn as that step, although it runs later, if at all. Its `spec.compensates` is that step's index in
- * `TurnActions.steps`.
+ * A step that the function has requested in this turn. A compensation is registered in the same turn as the step that
+ * it undoes, although it runs later, if at all. Its `spec.compensates` is that step's index in `TurnActions.steps`.
  */
 export interface NewStep {
   readonly name: string
@@ -53,7 +50,7 @@ export interface PublishedValue extends SizedValue {
   readonly name: string
 }
 
-/** The reply to an *update*, which is a signal whose sender waits for the result of its handler. */
+/** The reply to an update. */
 export interface UpdateAnswer {
   readonly update: string
   /** An encoded `Outcome`. */

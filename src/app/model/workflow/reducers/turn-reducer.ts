@@ -1,10 +1,8 @@
 /**
- * Applies one turn of a workflow function to the state of its run. In a *turn*, the function receives the outcome of
- * one step, and runs until it has to wait again. On the way it may ask for new steps, cancel others, or end.
+ * Applies one turn of a workflow function to the state of its run. In that turn, the function may ask for new steps,
+ * cancel others, or end.
  *
- * A *node* is the state of one step of the run. The function itself has one too. A *wait* is a step that does no work,
- * such as a sleep or the wait for a signal. The function *closes* a wait when it ends the wait by itself, as when a
- * condition holds. A *compensation* is a step that undoes another step if the run fails or is cancelled.
+ * The function *closes* a wait when it ends the wait by itself, as when a condition holds.
  */
 
 import { roundCauseOf } from '../state/causes.js'

@@ -1,9 +1,4 @@
-/**
- * The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads.
- *
- * A *journal* is the stored list of a workflow function's *turns*: the outcomes that it received, and the steps that it
- * then asked for.
- */
+/** The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads. */
 import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
 import type { Journal, JournalTurn } from '../api/types.js'
 

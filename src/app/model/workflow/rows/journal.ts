@@ -1,11 +1,10 @@
 /**
  * The stored form of a workflow function's journal. See decision 0083.
  *
- * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The journal lists the
- * committed turns of one round. Its rows are written with the run's commits, and never change.
+ * A journal's rows are written with the run's commits, and never change.
  *
- * A *round* lasts until the function returns or continues as new. A turn is taken back by appending a `Withdrawal`,
- * after which replays skip it. A value that is too large for a turn is *spilled* to a row of its own.
+ * A turn is taken back by appending a `Withdrawal`, after which replays skip it. A value that is too large for a turn
+ * is spilled to a row of its own.
  */
 import type { ScannedKey } from '../../../../common/base/app-keys.js'
 import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
@@ -15,7 +14,10 @@ import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
 export const ROUND_STEPS_MAX = 10_000
 export const ROUND_BYTES_MAX = 64 * 1024 * 1024
 
-/** Identifies a journal. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
+/**
+ * Identifies a *journal*: the list of the committed turns of one round, from which the function is replayed.
+ * `startedAt` distinguishes the run from deleted earlier runs with the same id.
+ */
 export interface JournalId {
   readonly run: EntityKey
   readonly startedAt: number
@@ -37,6 +39,10 @@ export interface StoredOutcome extends JournalOutcome {
 /** The short form of the commonest step: an inline step (`ctx.step`) whose first attempt has succeeded. */
 export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAfter: string | null]
 
+/**
+ * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. This is what
+ * the journal keeps of it.
+ */
 export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
   /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */

@@ -1,5 +1,5 @@
 /**
- * A value that is too large for a run's state is *stored apart*, in a bucket, and the run holds a `LargeValue` in its
+ * A value that is too large for a run's state is stored apart, in a bucket, and the run holds a `LargeValue` in its
  * place (decision 0091). The run passes that reference on like any value. Hosts load it wherever user code gets the
  * value.
  *
@@ -7,12 +7,11 @@
  * *root* (a run without a parent run) and of its descendants are under the root's workflow and id, so they outlive the
  * child that made them. There are three kinds of scope:
  *
- * - Made by the root: `[workflow, id, startedAt, round]`. The *round* counts how often the run's function has continued
- *   as new, and is 0 for a graph.
+ * - Made by the root: `[workflow, id, startedAt, round]`. The round is 0 for a graph.
  * - Made by a child: its parent's scope, followed by the child's own `workflow, id, round`. For example, `['order',
  *   'o-1', 1700000000000, 0, 'ship', 's-1', 0]`.
- * - The root's input, and the values that were copied from it into the run's *graph*, its list of steps and their
- *   arguments: `[workflow, id, 'input', hashOfInput]`.
+ * - The root's input, and the values that were copied from it into the run's graph:
+ *   `[workflow, id, 'input', hashOfInput]`.
  */
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -37,7 +36,7 @@ export const STORED_BYTES_MIN = 512
 /** Takes the place of `startedAt` in the keys of an input, which is stored before its run has started. */
 export const INPUT_SCOPE = 'input'
 
-/** The key of a value, or a *scope*: the beginning that the keys of a run's values share. */
+/** The key of a value, or a scope: the beginning that the keys of a run's values share. */
 export type ValueKey = readonly (string | number)[]
 
 /** The beginning of every `ValueKey`, which names the topmost run of a tree, and its input or one of its rounds. */

@@ -85,8 +85,8 @@ export function graphStepCauseOf(run: RunState, node: ActionNode): string {
 }
 
 /**
- * Returns the cause of a function's current *round*, which lasts until it returns or continues as new. Each restart
- * changes the cause, so that the steps do run again. A graph has no rounds, and gets the cause of its run.
+ * Returns the cause of a function's current round. Each restart changes the cause, so that the steps do run again. A
+ * graph has no rounds, and gets the cause of its run.
  */
 export function roundCauseOf(run: RunState): string {
   return run.function === undefined ? run.cause : digest(run.cause, run.function.round, functionNodeOf(run).execution)

@@ -74,10 +74,7 @@ export interface LateResultNotice {
   readonly isHandled: boolean
 }
 
-/**
- * The run whose idempotency keys another run takes over. Keys derive from a run's *cause*, a hash of what the run is
- * for.
- */
+/** The run whose idempotency keys another run takes over. Keys derive from a run's cause. */
 export interface KeyOrigin {
   readonly cause: string
   readonly startedAt: number

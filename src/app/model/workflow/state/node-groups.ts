@@ -1,15 +1,10 @@
 /**
  * The sets of nodes, and the sums over nodes, that a `NodeIndex` keeps up to date, so that a run need not scan its
- * nodes after each event. A *node* is the state of one step of the run. Each test depends only on the node itself, so a
- * change to one node never affects the entry of another.
+ * nodes after each event. Each test depends only on the node itself, so a change to one node never affects the entry of
+ * another.
  *
- * - A *wait* does no work, like a sleep or the wait for a signal. All other steps are *actions*.
- * - A *compensation* is a step that undoes another step if the run fails or is cancelled.
- * - A node is *settled* once it has ended.
- * - In the run of a workflow function, `delivery` is 'ready' until the function has received the outcome of a settled
- *   step, and then 'delivered'.
- * - An *inline step* is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker. Its
- *   `spec.type` is 'step'.
+ * The `spec.type` of an inline step is 'step'. In the run of a workflow function, `delivery` is 'ready' until the
+ * function has received the outcome of a settled step, and then 'delivered'.
  */
 
 import {
@@ -152,8 +147,8 @@ export function isUntouched({ status, startedAt, awaitsDecision }: ActionNode): 
 }
 
 /**
- * Returns the state that a step's *intent row* should have. The transaction can commit only while that row is 'open'.
- * It is 'closed' between the end of an attempt and the moment when the run knows whether the attempt has committed.
+ * Returns the state that a step's intent row should have. The transaction can commit only while that row is 'open'. It
+ * is 'closed' between the end of an attempt and the moment when the run knows whether the attempt has committed.
  */
 export function requiredIntentOf(node: TransactionNode): TransactionNode['intent'] {
   if (!node.isInDoubt) return 'none'

@@ -1,10 +1,9 @@
 /**
- * An index over the *nodes* of a run, which are the states of its steps. With it, the cost of an event depends on the
- * steps that the event changes, and not on how many others are open (decision 0119).
+ * An index over the nodes of a run. With it, the cost of an event depends on the steps that the event changes, and not
+ * on how many others are open (decision 0119).
  *
  * The index keeps the groups and totals of node-groups.ts, the timers, and the *agenda*: the nodes that `advance` has
- * to look at, because they or their inputs have changed. An input that is the value of another node is an *edge*. A
- * node is *settled* once it has ended.
+ * to look at, because they or their inputs have changed.
  *
  * Whoever changes a node calls `touch`, which reaches `onChange` and only marks the node as stale. The next query
  * subtracts the node's old `Entry` from the groups and totals, and adds a new one.

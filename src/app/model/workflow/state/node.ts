@@ -8,12 +8,6 @@
  * | `command` | a command of an entity | the entity's reply |
  * | `children` | a child, a map | the outcomes of child runs |
  * | `wait` | a timer, signal, handler, condition, catch or restart input | an event of the run itself |
- *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. A
- * *compensation* is a step that undoes another step if the run fails or is cancelled. A step is *stuck* if it has
- * failed permanently and waits for an operator's repair. A map starts one child run for each *item* of a list, and a
- * `child` step counts as a map with the single item 0.
  */
 
 import type { Priority } from '../../limit/types.js'
@@ -22,8 +16,9 @@ import { hasChildren, isAction, type NodeSpec } from '../graphs/graph.js'
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, StuckReport } from './child-protocol.js'
 
+/** A *node* is the state of one step of a run. A workflow function runs as a task, and so has its own node too. */
 export type NodeState = ActionNode | WaitNode
-/** A step that does work, and so can fail and be compensated. */
+/** An *action* is a step that does work, and so can fail and be compensated. */
 export type ActionNode = WorkerNode | CommandNode | ChildrenNode
 /** A step whose attempts run on workers. */
 export type WorkerNode = JobNode | TransactionNode
@@ -103,8 +98,8 @@ interface BaseAction extends BaseNode {
   /** The work has succeeded, but its result could not be stored. A retry would repeat the effect. */
   isResultLost?: true
   /**
-   * The step has a *late result*: a handler has succeeded, here or in a child, but the run could not use its result.
-   * For example, an attempt timed out, its retry succeeded, and then the first attempt succeeded too. So the effect may
+   * The step has a late result: a handler has succeeded, here or in a child, but the run could not use its result. For
+   * example, an attempt timed out, its retry succeeded, and then the first attempt succeeded too. So the effect may
    * have happened twice.
    */
   hasLateResult?: true
@@ -130,9 +125,7 @@ export interface JobNode extends BaseAction {
   readonly kind: 'job'
   /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
   deferrals: number
-  /**
-   * How often the current job was lost with a host. After repeated losses it is a *suspect*: it may be causing them.
-   */
+  /** How often the current job was lost with a host. After repeated losses it is a suspect: it may be causing them. */
   losses: number
   /** How many of those losses happened while no other suspect ran on the same worker, so that this job is blamed. */
   crashes: number
@@ -149,8 +142,8 @@ export interface TransactionNode extends Omit<JobNode, 'kind'> {
   /** The step may have committed. Whatever its status, it has no outcome until the run knows. */
   isInDoubt: boolean
   /**
-   * The state of the *intent row*, without which the transaction cannot commit. It exists while 'open'. With 'closed'
-   * it is deleted, but the row with the transaction's result may exist. With 'none', neither row exists.
+   * The state of the intent row, without which the transaction cannot commit. It exists while 'open'. With 'closed' it
+   * is deleted, but the row with the transaction's result may exist. With 'none', neither row exists.
    */
   intent: 'open' | 'closed' | 'none'
 }
@@ -173,6 +166,7 @@ export interface ChildrenNode extends BaseAction {
   roundCause?: string
 }
 
+/** A *wait* is a step that does no work, such as a sleep or the wait for a signal. */
 export interface WaitNode extends BaseNode {
   readonly kind: 'wait'
   /** When the time of a function's wait ran out. It stays pending until the signals from before are delivered. */

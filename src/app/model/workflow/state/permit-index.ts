@@ -1,7 +1,7 @@
 /**
- * Finds a run's permits without a scan, by their serial number or by their holder. A *permit* is the permission to
- * start, which a concurrency or rate limit grants. The index also tracks whose needs may have changed, so that
- * effects/permits.ts looks only at those holders. It is derived from the run's state, and never stored.
+ * Finds a run's permits without a scan, by their serial number or by their holder. The index also tracks whose needs
+ * may have changed, so that effects/permits.ts looks only at those holders. It is derived from the run's state, and
+ * never stored.
  */
 import { processWide } from '../../../../common/base/process-wide.js'
 import { indexOf } from './node-index.js'

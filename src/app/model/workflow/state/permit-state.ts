@@ -1,9 +1,9 @@
 /**
- * Derives from a run's state which permits it needs. Work that has limits must get a *permit* from each of them before
- * it may start, and is a *waiter* until then. That work is either one attempt of a step, or the run as a whole.
+ * Derives from a run's state which permits it needs. Work that has limits must get a permit from each of them before it
+ * may start, and is a *waiter* until then. That work is either one attempt of a step, or the run as a whole.
  *
- * Each limit and key has an entity, its *limiter*, which grants the permits. A `Permit` is stored from its request on,
- * and has a `grant` once it is granted. A `Holder` is the number of a step, or `WHOLE_RUN`.
+ * A `Permit` is stored from its request on, and has a `grant` once it is granted. A `Holder` is the number of a step,
+ * or `WHOLE_RUN`.
  */
 
 import { encode } from '../../entity/values.js'

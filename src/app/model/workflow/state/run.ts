@@ -1,22 +1,6 @@
 /**
  * The stored state of a workflow run, and small functions that read it.
  *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. Both have these parts:
- *
- * - A *node* is the state of one step. An *action* is a step that does work: a task, an inline step, a command or child
- *   runs. Any other step is a *wait*, such as a sleep.
- * - A *job* is one attempt of a task on a worker. A workflow function runs as a task too, so it also has jobs.
- * - A *stuck* step has failed permanently, and waits for an operator's repair.
- * - A *compensation* is a step that undoes another step if the run fails or is cancelled.
- *
- * In a graph, an input that is the value of another step is an *edge*. A *restart* runs a task again, with all the
- * steps that depend on it, like a reset in Temporal.
- *
- * A function takes *turns*. In each it receives the outcome of one step, and runs until it has to wait again. Its
- * *journal* lists the turns of one *round*, which lasts until the function returns or continues as new. A restart takes
- * the function back to before one of its turns.
- *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
  */
@@ -52,7 +36,10 @@ export const VALUES_BYTES_MAX = 512 * 1024
  */
 export const LOSSES_UNTIL_SUSPECT = 2
 
-/** A permit that a run has requested, and has not released yet. */
+/**
+ * A *permit* is the permission to start, which a concurrency or rate limit grants. A run keeps this record from its
+ * request until it releases the permit.
+ */
 export interface Permit {
   /** Unique within the run. */
   readonly serial: number
@@ -132,7 +119,10 @@ export interface Publication extends SizedValue {
 
 /** What the run of a workflow function has besides its nodes. */
 export interface FunctionState {
-  /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
+  /**
+   * How often the function has continued as new. A *round* lasts until the function returns or continues as new. Each
+   * round has its own journal, whose length is `entries`.
+   */
   round: number
   entries: number
   /** A restart has withdrawn the first turn, and the function has not been called again yet. */
@@ -199,6 +189,10 @@ export interface FunctionRun extends RunState {
   readonly function: FunctionState
 }
 
+/**
+ * The state of a run. Its workflow is either a graph, which declares all its steps at the start, or a function, which
+ * asks for steps as it runs.
+ */
 export interface RunState {
   /** The version of the workflow whose code the run uses. It can change when a function continues as new. */
   version: number
@@ -365,10 +359,7 @@ export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
   return actionAt(run, spec.compensates)
 }
 
-/**
- * A run's *output* is the stream of the chunks that its tasks pass to `ctx.write`, and has nothing to do with its
- * result. Returns whether it may have chunks of this step, or links to the chunks of this step's children.
- */
+/** Returns whether the run's output may have chunks of this step, or links to the chunks of this step's children. */
 export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
   return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
 }

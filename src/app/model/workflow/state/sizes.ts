@@ -1,9 +1,7 @@
 /**
  * Keeps the values in a run's state within its size limit.
  *
- * A *node* is the state of one step of the run. A *compensation* is a step that undoes another step if the run fails or
- * is cancelled. A workflow function's run can *spill* a result: move it from the state to a row, where it does not
- * count.
+ * A result that was spilled to a row does not count.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,9 +1,7 @@
 /**
  * Sets and interprets the status of a step of any kind.
  *
- * A *node* is the state of one step of the run. A *wait*, such as a sleep, does no work, and ends as 'triggered' where
- * other steps are 'completed'. A *compensation* is a step that undoes another step if the run fails or is cancelled. A
- * step is *stuck* if it has failed permanently and waits for an operator's repair.
+ * A wait ends as 'triggered', where other steps are 'completed'.
  */
 
 import { processWide } from '../../../../common/base/process-wide.js'
@@ -105,9 +103,7 @@ export function isRunningTask({ status, spec }: NodeState): boolean {
   return status === 'running' && spec.type === 'task'
 }
 
-/**
- * An *inline* step is one of `ctx.step` or `ctx.transaction`. It runs on the worker that runs its workflow function.
- */
+/** An inline step is one of `ctx.step` or `ctx.transaction`. It runs on the worker that runs its workflow function. */
 export function isRunningInline({ status, spec }: NodeState): boolean {
   return status === 'running' && spec.type === 'step'
 }
@@ -142,8 +138,8 @@ export function retryWarningOf(node: NodeState): string | undefined {
 }
 
 /**
- * A map whose results are too large for the run stores them outside it, in groups called *pages*. Returns whether such
- * a map has all its results, and only waits for the last of them to be written to a page.
+ * A map whose results are too large for the run stores them outside it, in groups called pages. Returns whether such a
+ * map has all its results, and only waits for the last of them to be written to a page.
  */
 export function awaitsLastPage(node: NodeState): boolean {
   const children = childrenOf(node)

@@ -12,7 +12,7 @@ import { isRefused, runsOnWorker } from './status.js'
 export function problemOf(node: ActionNode): string | undefined {
   if (node.hasNoWorker) return noWorkerMessage(node)
   if (runsOnWorker(node) && node.overdueOn !== undefined) return overdueMessage(node, node.overdueOn)
-  // A 'children' step starts child runs. It is *refused* if no host has the versions that its next child requires.
+  // A 'children' step starts child runs. It is refused if no host has the versions that its next child requires.
   if (node.kind === 'children' && isRefused(node)) return refusalMessage(node)
   const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
   return node.error ?? (node.hasLateResult && late)

@@ -1,10 +1,7 @@
 /**
- * The transitions that all *actions* share. An action is a step that does work, and so can fail and be compensated: a
- * task, an inline step, a command, a child or a map.
+ * The transitions that all actions share: tasks, inline steps, commands, children and maps.
  *
- * A *node* is the state of one step of the run. A step is *stuck* if it has failed permanently and waits for an
- * operator's repair. A failure is *definite* if the attempt is known to have had no effect. A transaction step is *in
- * doubt* while the run does not know whether it has committed.
+ * A failure is *definite* if the attempt is known to have had no effect.
  */
 
 import { graphStepCauseOf } from '../state/causes.js'
@@ -64,9 +61,9 @@ export const actionEvents = {
     node.dueAt = e.dueAt
     if (runsOnWorker(node)) {
       if (e.isDeferral) node.deferrals++
-      // A task that has killed its host is retried as a *suspect*: a job that may be causing crashes. A worker at first
-      // runs only one suspect at a time. If this task ran as an ordinary job and killed the host again, the crash would
-      // be blamed on the suspect that happened to be running there.
+      // A task that has killed its host is retried as a suspect. A worker at first runs only one suspect at a time. If
+      // this task ran as an ordinary job and killed the host again, the crash would be blamed on the suspect that
+      // happened to be running there.
       node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     }
     if (e.isResultLost) node.isResultLost = true
@@ -89,7 +86,7 @@ export const actionEvents = {
     if (runsOnWorker(node)) delete node.overdueOn
   },
   /**
-   * A message that had found no host has arrived, or a child has started after a *refusal*: a start that failed because
+   * A message that had found no host has arrived, or a child has started after a refusal: a start that failed because
    * the host lacked the required versions of the code.
    */
   delivered(node: ActionNode, _: NodeEvent): void {

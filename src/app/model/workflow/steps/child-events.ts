@@ -1,9 +1,7 @@
 /**
  * The events of the steps that start child runs.
  *
- * A map starts one child run for each *item* of a list, and a `child` step counts as a map with the single item 0. A
- * child is *open* from its start until its outcome arrives, and *stuck* while it waits for a repair. Each function
- * changes the step's state, and reducers/reducers.ts then advances the run.
+ * Each function changes the step's state, and reducers/reducers.ts then advances the run.
  */
 
 import type { KeyOrigin, StuckReport } from '../state/child-protocol.js'
@@ -84,7 +82,7 @@ export const childEvents = {
   childResumed(node: ChildrenNode, { item }: ChildEvent, run: RunState): void {
     storeReport(run, node, item, null)
   },
-  /** Some results of a map were stored outside the run, in a *page* with this key, to make room. */
+  /** Some results of a map were stored outside the run, in a page with this key, to make room. */
   resultsOffloaded(node: ChildrenNode, e: NodeEvent & AddedPage): void {
     addPage(node.children, e)
   },

@@ -9,7 +9,7 @@
  * A *compensating map* undoes another map, with one child for each item that the other has completed. The *uncertain*
  * items, which have failed but may have had an effect, are *deferred* until all others are undone.
  *
- * Results that are too large for the run's state are moved to *pages*, which are stored outside the run.
+ * Results that are too large for the run's state are moved to pages, which are stored outside the run.
  */
 
 import { encode } from '../../entity/values.js'
@@ -62,10 +62,7 @@ export function childIdPrefixOf({ cause }: RunState): string {
   return CHILD_ID_PREFIX + digest('children', cause).slice(0, ID_LENGTHS.parent)
 }
 
-/**
- * Derives a child's id from *causes*, the hashes that identify the run and the step, so that a repeated start gets the
- * same id.
- */
+/** Derives a child's id from the causes of the run and the step, so that a repeated start gets the same id. */
 export function generatedChildId(run: RunState, node: number, [item, attempt]: Child): string {
   const step = digest('id', run.cause, actionAt(run, node).cause, attempt).slice(0, ID_LENGTHS.step)
   return `${childIdPrefixOf(run)}${step}.${item}`
@@ -276,9 +273,9 @@ function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): 
 }
 
 export function countCompleted({ children, dueAt }: ChildrenNode, item: number): void {
-  // A *refusal* records that a child could not start, because no host had the required versions of the code. A
-  // completed child shows that this is over, even if the reply to its start has not arrived yet. But if `dueAt` is set,
-  // another item has been refused since, and the refusal stays.
+  // A refusal records that a child could not start, because no host had the required versions of the code. A completed
+  // child shows that this is over, even if the reply to its start has not arrived yet. But if `dueAt` is set, another
+  // item has been refused since, and the refusal stays.
   if (dueAt === null) delete children.refusal
   children.lastCompleted = closeChild(children, item)
   children.completed++

@@ -1,10 +1,7 @@
 /**
  * Decides what a stopped run knows about the effects of its steps, and which compensations they need.
  *
- * A *compensation* is a step that undoes another step if the run fails or is cancelled. A step `isUncertain` if one of
- * its attempts has ended without a result, and may have had an effect nevertheless. A *late result* is the success of a
- * handler whose result the run could not use, for example after a timeout. A map starts one child run for each *item*
- * of a list, and a `child` step counts as a map with the single item 0.
+ * A step `isUncertain` if one of its attempts has ended without a result, and may have had an effect nevertheless.
  */
 
 import { isEqualValue } from '../../entity/equality.js'

@@ -1,8 +1,7 @@
 /**
  * Stores why steps have failed, within the room that a run has for that.
  *
- * A step's `error` is a short message. Its `failure` also has the error's name, code, stack and fields. A
- * *compensation* is a step that undoes another step if the run fails or is cancelled.
+ * A step's `error` is a short message. Its `failure` also has the error's name, code, stack and fields.
  */
 
 import { encode } from '../../entity/values.js'

@@ -4,10 +4,6 @@
  * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
  * step is open until a turn has delivered its outcome, or has closed it.
  *
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. The function
- * itself is a task of its run, with its *own node*, and each execution of it on a worker is a *job*. An *inline step*
- * is the body of a `ctx.step` or `ctx.transaction`, which runs on the function's own worker.
- *
  * The `delivery` of a step that has ended is 'ready' until a turn receives the outcome, and then 'delivered'. It is
  * 'uncaught' if the function did not catch the step's failure, and 'abandoned' if the function will never receive the
  * outcome. That happens in the phase 'closed', in which the function takes no more turns.

@@ -1,8 +1,7 @@
 /**
  * The transitions of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events.
  *
- * A *job* is one attempt of such a step. A job that was lost with its host repeatedly is a *suspect*: it may be causing
- * the crashes. A step `isUncertain` if an attempt may have had an effect without leaving a result.
+ * A step `isUncertain` if an attempt may have had an effect without leaving a result.
  */
 
 import { FUNCTION_NODE, type SizedValue, type WorkerNode } from '../state/node.js'

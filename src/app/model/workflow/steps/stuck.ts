@@ -7,8 +7,7 @@
  * A run is *stuck* if one of its steps cannot go on without help: it has failed permanently, its handler is *overdue*
  * (still running long after its attempt has failed), no host has its code, or one of its children is stuck. A report
  * names the `repair` that would help, the `cause` (the run and step with the problem), and the `phase` of the reporting
- * run: 'working', 'stopping' its steps, or 'undoing' them with compensations. An *item* is the index of a child within
- * its step.
+ * run: 'working', 'stopping' its steps, or 'undoing' them with compensations.
  */
 
 import type { StuckCause } from '../api/types.js'

@@ -1,7 +1,7 @@
 /**
  * The extra transitions of a step of `ctx.transaction`, which also has all the transitions of a job. From the start of
- * an attempt, such a step is *in doubt*, until the run knows whether it has committed. effects/intents.ts explains how
- * it finds out.
+ * an attempt, such a step is in doubt, until the run knows whether it has committed. effects/intents.ts explains how it
+ * finds out.
  */
 
 import type { TransactionNode } from '../state/node.js'

@@ -1,7 +1,7 @@
 /**
- * The transitions of the *waits*: the steps that do no work, such as a sleep or the wait for a signal. A wait that has
- * got what it waited for is 'triggered'. This file serves both graphs and workflow functions, but for a function,
- * reducers/inbox.ts decides when a wait ends.
+ * The transitions of waits, such as a sleep or the wait for a signal. A wait that has got what it waited for is
+ * 'triggered'. This file serves both graphs and workflow functions, but for a function, reducers/inbox.ts decides when
+ * a wait ends.
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
@@ -19,8 +19,8 @@ export const waitEvents = {
     node.dueAt = e.dueAt ?? null
   },
   /**
-   * An operator has set a graph's *restart input*, a value that makes one task run again. Everything downstream of the
-   * input starts again, under a new `execution` number.
+   * An operator has set a graph's restart input. Everything downstream of the input starts again, under a new
+   * `execution` number.
    */
   restartedFromInput(input: WaitNode, e: NodeEvent & SizedValue, run: RunState): void {
     setStatus(input, 'triggered', e.at, e)

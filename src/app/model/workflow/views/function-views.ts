@@ -2,8 +2,7 @@
  * Answers the requests that wait for a workflow function: for the answer to an update, or for a value of `ctx.publish`.
  * The host asks again after each commit, for as long as the outcome is null.
  *
- * An *update* is a signal whose sender waits for the handler's answer. In the phase 'closed', the function runs no
- * more.
+ * In the phase 'closed', the function runs no more.
  */
 
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'

@@ -1,10 +1,8 @@
 /**
  * Derives the public views of a run from its state and commits: its result, graph and history.
  *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*, which asks for steps as
- * it runs. `run.graph()` shows both kinds as a list of *nodes*, one for each step. A function has a node for itself
- * too. A step is *stuck* if it has failed permanently and waits for an operator's repair. A *compensation* is a step
- * that undoes another step if the run fails or is cancelled.
+ * `run.graph()` shows both graphs and workflow functions as a list of nodes, one for each step. A function has a node
+ * for itself too.
  */
 
 import type { Commit } from '../../entity/commit.js'
