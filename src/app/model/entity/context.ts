@@ -2,10 +2,8 @@
  * The `ctx` that an entity's handlers receive.
  *
  * A *step* is one state transition of an entity, such as one call of a command. (It is not a workflow's step.) While
- * the handler runs, its effects are collected in a *draft*. The draft holds the *commit*, which is the step's record in
- * the entity's log, and any other rows to write with it. A commit's *cause* says why the step was taken.
- *
- * Messages wait in the entity's *outbox* until they are *settled*, which means delivered or given up.
+ * the handler runs, its effects are collected in a *draft*. The draft holds the commit, and any other rows to write
+ * with it.
  */
 
 import { expectNoExtraArguments, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'

@@ -97,7 +97,7 @@ export interface EntityDefinition {
   /** For built-in types: returns the warning to log once an event is committed, if there is one. */
   readonly warningOf?: (event: string, data: unknown, id: string) => string | undefined
   /**
-   * Computes the *listing*, which is what the indexes of runs say about the entity. Set only for types that are indexed
+   * Computes the listing, which is what the indexes of runs say about the entity. Set only for types that are indexed
    * by status.
    */
   readonly listing?: (state: unknown, createdMs: number) => Listing

@@ -1,9 +1,9 @@
 /**
  * Computes an entity's state: the initial one, or the one at the end of a log, in the version of the running code.
  *
- * A log's *tail* is its latest snapshot and the commits after it. A commit with events has one of two forms. Usually it
- * has *deltas*, which record how the reducers changed the state, and can be applied without running any user code.
- * Without deltas, as for the built-in types, its events must be passed to the reducers again.
+ * A commit with events has one of two forms. Usually it has deltas, which record how the reducers changed the state,
+ * and can be applied without running any user code. Without deltas, as for the built-in types, its events must be
+ * passed to the reducers again.
  *
  * A *migration* is the user's function that converts a state to the next schema version. A *backfill* is what
  * `holdfast dev` uses instead: it copies a new field's initial value into the states that were stored earlier.

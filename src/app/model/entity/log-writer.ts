@@ -1,10 +1,10 @@
 /**
- * Turns the *steps* of an entity (its state transitions) into rows. Each step is one *commit* in the entity's log. It
- * has *deltas*, the changes to the state, or comes with a *snapshot* of the whole state.
+ * Turns the *steps* of an entity (its state transitions) into rows. Each step is one commit in the entity's log, which
+ * has deltas or comes with a snapshot of the whole state.
  *
- * An entity's *pending work* is its timers and undelivered messages. Messages that do not fit into a snapshot go into
- * *overflow rows*. The shard has two indexes by time. The *timer index* tells a new owner when an entity has work due,
- * rounded down to a *period*. The *retention index* tells the log cleaner when an entity has commits that expire.
+ * Messages that do not fit into a snapshot go into *overflow rows*. The shard has two indexes by time. The *timer
+ * index* tells a new owner when an entity has work due, rounded down to a *period*. The *retention index* tells the log
+ * cleaner when an entity has commits that expire.
  */
 
 import { type Commit, type StepDraft, toStoredCommit } from './commit.js'

@@ -1,13 +1,10 @@
 /**
  * Runs the handlers of one entity, and turns what they do into rows for the store.
  *
- * A *step* here is one state transition of an entity, and not a workflow's step. It becomes one *commit* in the
- * entity's log, numbered by its *revision*. A log's *tail* is its latest snapshot and the commits after it. A machine
- * is *stale* if a failed handler has left changes in memory that the log does not have.
+ * A *step* here is one state transition of an entity, and not a workflow's step. It becomes one commit in the entity's
+ * log. A machine is *stale* if a failed handler has left changes in memory that the log does not have.
  *
- * The *outbox* holds the entity's undelivered messages. A *gate* tells which of their receivers are too far behind to
- * be sent more. A *listing* is what the shard's indexes of runs say about an entity. *Live state* is a second state,
- * which a periodic *tick* changes without commits, and which is saved now and then as a *checkpoint*.
+ * A *gate* tells which receivers of the entity's messages are too far behind to be sent more.
  */
 
 import { formatArgument } from '../../../common/base/arguments.js'

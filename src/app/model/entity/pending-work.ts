@@ -13,9 +13,8 @@ const NO_QUEUES = new MessageQueues()
  * index. A new owner scans that index to find entities with pending work. All of this can be rebuilt from the log
  * without running user code.
  *
- * The index is coarse: its times are rounded down to a *period*. A caller is *present* while it watches the entity. A
- * message is *settled* when it is delivered or given up. Messages that do not fit into a snapshot are stored in
- * *overflow rows*.
+ * The index is coarse: its times are rounded down to a period. Messages that do not fit into a snapshot are stored in
+ * overflow rows.
  */
 export class PendingWork {
   /** The time of the entity's timer index entry, or null if it has none. */

@@ -1,5 +1,5 @@
 /**
- * Computes when an entity's commits expire. Each shard has a *retention index*, ordered by time, which tells the log
+ * Computes when an entity's commits expire. Each shard has a retention index, ordered by time, which tells the log
  * cleaner when to visit which entity.
  */
 

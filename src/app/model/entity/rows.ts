@@ -211,7 +211,7 @@ export interface Snapshot {
   readonly latestIncarnation?: Incarnation
   /** The timestamp of the last activity that postpones expiry. Only types with `expireAfter` store it. */
   readonly activeAt?: number
-  /** How many of the type's *backfills* (new fields that `holdfast dev` fills in) `state` has had, if any. */
+  /** How many of the type's backfills (new fields that `holdfast dev` fills in) `state` has had, if any. */
   readonly backfilled?: number
   /** The last commit that has restored the entity, if any. It lets the owner recognize a repeated restore. */
   readonly lastRestore?: { readonly revision: number; readonly source: RestoreSource }
@@ -272,7 +272,10 @@ export interface DeadLetterMessage {
   readonly reason: string
 }
 
-/** A host's registration. It is rewritten only when the host expires or comes back. */
+/**
+ * The registration of a *host*, a process that runs an app's code. The row is rewritten only when the host expires or
+ * comes back.
+ */
 export interface HostRow {
   readonly address: string
   /** The cluster to which the host is connected. */

@@ -126,8 +126,8 @@ export class ShardSummary {
   }
 
   /**
-   * A declared index is *ready* in a shard once it has entries for all of the shard's entities. Readers learn that from
-   * a separate row. Returns the writes of those rows for the indexes whose readiness has changed since the last batch.
+   * A declared index is ready in a shard once it has entries for all of the shard's entities. Readers learn that from a
+   * separate row. Returns the writes of those rows for the indexes whose readiness has changed since the last batch.
    */
   takeReadinessRows(): RowWrite[] {
     const before = this.#readyIndexes

@@ -21,7 +21,7 @@ const KEY_SEPARATOR = ':'
 export const EXPIRY_TIMER = ':expiry'
 /**
  * Backpressure postpones an entity's timers by name while its outbox is too full. This name lets it do the same for the
- * *tick*, the periodic handler of an entity's live state. It is never stored.
+ * tick of a live state. It is never stored.
  */
 export const TICK_TIMER = ':tick'
 /**

@@ -106,8 +106,8 @@ export function commonEnds<T extends string | Uint8Array>(before: T, after: T): 
   }
   while (prefix + suffix < sharedMax && before[before.length - 1 - suffix] === after[after.length - 1 - suffix])
     suffix++
-  // A character such as an emoji takes two UTF-16 code units, a *surrogate pair*. Half of one cannot be stored as
-  // UTF-8. So if the prefix or the suffix ends inside a pair, shorten it by one.
+  // A character such as an emoji takes two UTF-16 code units, a surrogate pair. Half of one cannot be stored as UTF-8.
+  // So if the prefix or the suffix ends inside a pair, shorten it by one.
   if (splitsPair(after, prefix)) prefix--
   if (splitsPair(after, after.length - suffix)) suffix--
   return { prefix, suffix }

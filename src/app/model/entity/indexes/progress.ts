@@ -1,10 +1,10 @@
 /**
  * How far one shard has got with the indexes of its entity type. This is stored in the shard's record, and each `with…`
- * function returns a changed copy. The *catalog* lists the indexes that all shards should have.
+ * function returns a changed copy.
  *
  * A *build* adds the shard's existing entities to a new index, in the order of their ids. A *refresh* recomputes the
- * entries of all entities, because new code may load a stored state differently, as through a migration. The *owner*,
- * the host that runs the shard, does both in the background, and *maintains* an index by updating it with each commit.
+ * entries of all entities, because new code may load a stored state differently, as through a migration. The shard's
+ * owner does both in the background, and *maintains* an index by updating it with each commit.
  */
 import { type IndexCatalog, isCurrentIndex } from './catalog.js'
 

@@ -1,7 +1,7 @@
 /**
- * Immutable copies with structural sharing. Reducers, and the ticks of a real-time *live state*, change their state in
- * place. Watched views, checkpoints and diffs work on a frozen copy instead. Its unchanged parts are the very objects
- * of the copy before it, so a comparison can skip them by identity.
+ * Immutable copies with structural sharing. Reducers, and the ticks of a live state, change their state in place.
+ * Watched views, checkpoints and diffs work on a frozen copy instead. Its unchanged parts are the very objects of the
+ * copy before it, so a comparison can skip them by identity.
  */
 import { expectStorablePart, isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import { isEqualValue, isRecord } from '../equality.js'

@@ -10,9 +10,9 @@ import { isObject, stateError } from './state-proxy.js'
 const UNREAD_MAX = { deltas: 256, bytes: 256 * 1024 }
 
 /**
- * A frozen copy of an entity's state, which views read without proxies. Each reducer yields a *delta*, an encoded
- * description of its change. Deltas are queued, and applied to the copy when a view next reads it. That replaces only
- * the containers on their paths, so successive values of a view share their unchanged parts, which a diff skips.
+ * A frozen copy of an entity's state, which views read without proxies. Each reducer yields a delta. Deltas are queued,
+ * and applied to the copy when a view next reads it. That replaces only the containers on their paths, so successive
+ * values of a view share their unchanged parts, which a diff skips.
  */
 export class FrozenState {
   /** The state that reducers change in place. */

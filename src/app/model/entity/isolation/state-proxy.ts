@@ -42,8 +42,8 @@ export class StateNode implements ProxyHandler<object> {
    */
   usedKeys: Map<unknown, boolean> | null = null
   /**
-   * For an array, its shortest length since the proxy was created. Only the indexes from there on can be *holes*
-   * (missing items) that growth has left. For example, `list[5] = x` on a list of 2 items leaves holes at 2, 3 and 4.
+   * For an array, its shortest length since the proxy was created. Only the indexes from there on can be holes (missing
+   * items) that growth has left. For example, `list[5] = x` on a list of 2 items leaves holes at 2, 3 and 4.
    */
   minLength: number
   readonly #access: StateAccess

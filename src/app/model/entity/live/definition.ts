@@ -1,8 +1,4 @@
-/**
- * Validates the definition of a *live state*: an entity's second state, which the function `tick` changes at every
- * `interval`, as in a game. It is stored only now and then, as a *checkpoint*. The entity's ordinary state is
- * *durable*.
- */
+/** Validates the definition of a live state. */
 import { expectOptions, formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../../../common/base/duration.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

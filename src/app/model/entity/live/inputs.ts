@@ -1,7 +1,6 @@
 /**
- * The inputs of a *live state*, which is an entity's real-time state, as in a game. Each caller who is *present*
- * (watching the entity) can hold one small input, such as the keys that are pressed. The function `tick` runs many
- * times a second, and reads the current inputs from `ctx.inputs`.
+ * The inputs of a live state. Each present caller can hold one small input, such as the keys that are pressed. The
+ * function `tick` runs many times a second, and reads the current inputs from `ctx.inputs`.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'

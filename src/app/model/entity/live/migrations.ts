@@ -1,14 +1,10 @@
 /**
  * Migrates a live state that a lower version of its entity type has stored (decision 0129).
  *
- * A *live state* is a second state of an entity, for data that changes many times per second, such as the positions in
- * a game. It is kept in memory, and saved only now and then. The entity's ordinary state is called *durable*, because
- * each of its changes is committed.
- *
  * A live state is stored in two rows, and each has its function here:
  *
- * - The *checkpoint* is a recent value of the live state.
- * - The *origin* records the call of `live.initialState` that created the live state. It has the durable state that was
+ * - The checkpoint is a recent value of the live state.
+ * - The origin records the call of `live.initialState` that created the live state. It has the durable state that was
  *   passed to the call, and the value that the call returned. A later release repeats the call, and compares the two
  *   results to find the fields that it has added.
  */

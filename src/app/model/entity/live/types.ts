@@ -1,7 +1,4 @@
-/**
- * The types of a *live state*: an entity's second state, which the function `tick` changes many times a second, as in a
- * game. The entity's ordinary state, which events change, is called *durable*.
- */
+/** The types of an entity's live state. */
 import type { Schema } from '../../../../common/base/schema.js'
 import type { ViewDefinition } from '../view.js'
 

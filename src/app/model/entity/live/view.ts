@@ -1,4 +1,4 @@
-/** A *live view* is a read-only function of an entity's real-time state, which clients watch. */
+/** A live view is a read-only function of an entity's real-time state, which clients watch. */
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'

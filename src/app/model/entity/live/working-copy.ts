@@ -1,5 +1,5 @@
 /**
- * The mutable form of a *live state*, which the user's `tick` function changes in place many times a second, without
+ * The mutable form of a live state, which the user's `tick` function changes in place many times a second, without
  * proxies. After each tick, `adopt` makes one *pass* over it, which validates it and takes ownership of new objects.
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
