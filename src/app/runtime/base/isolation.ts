@@ -1,6 +1,6 @@
 /**
- * The interface through which a worker runs an *attempt* (one call of a task's handler) in a subprocess. There the
- * attempt can be killed at its time or memory limit, and cannot crash the host.
+ * The interface through which a worker runs an attempt in a subprocess. There the attempt can be killed at its time or
+ * memory limit, and cannot crash the host.
  */
 
 import type { TaskDefinition } from '../../model/workflow/api/task.js'
@@ -25,7 +25,7 @@ export interface IsolatedAttempt {
 export interface TaskIsolation {
   readonly cores: number
   /**
-   * Whether to isolate *suspects* too: attempts that were repeatedly lost with their hosts, and may be the cause. Any
+   * Whether to isolate suspects too: attempts that were repeatedly lost with their hosts, and may be the cause. Any
    * task can become a suspect, so this requires that a subprocess can load every task.
    */
   readonly isolatesSuspects: boolean

@@ -6,8 +6,7 @@
  * In key order, the rows are `[shard, id]` for the suspension, and then, newest first, `[shard, id, -revision]` for a
  * commit and `[shard, id, -revision, 'state']` for its snapshot.
  *
- * Commits and snapshots are never rewritten, only deleted (*trimmed*), so reading them does not require owning the
- * shard.
+ * Commits and snapshots are never rewritten, only deleted (trimmed), so reading them does not require owning the shard.
  */
 
 import type { Holdfast } from '../../../client/types.js'
@@ -102,7 +101,7 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
 
 /**
  * Like `readTail`, but includes all undelivered messages (the outbox). Those that do not fit into a snapshot are in
- * separate *overflow rows*, which change as messages are delivered. So the result is exact only if the entity commits
+ * separate overflow rows, which change as messages are delivered. So the result is exact only if the entity commits
  * nothing meanwhile, as when its owner loads it.
  */
 export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {

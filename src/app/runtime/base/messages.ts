@@ -1,11 +1,4 @@
-/**
- * The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s.
- *
- * A *host* is a process that runs an app's code. Entities are hashed into *shards*, and the host that has claimed a
- * shard is its *owner*. A workflow *run* is an entity too. A *call* invokes a command of an entity, and a *message* is
- * a call that another entity has sent. An entity's *revision* counts its commits. A *view* is a read-only function of
- * its state. A *worker* is the part of a host that executes tasks, each attempt (*job*) in one of its *slots*.
- */
+/** The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s. */
 
 import { assertNever } from '../../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
@@ -132,8 +125,8 @@ export interface QueryRequest extends EntityAddress, ViewInvocation {
 }
 
 /**
- * A poll gets an empty reply after this long without updates. A *feed*, the series of values that a host computes for
- * all watchers of one view with the same arguments, is dropped after this long without polls.
+ * A poll gets an empty reply after this long without updates. A feed, the series of values that a host computes for all
+ * watchers of one view with the same arguments, is dropped after this long without polls.
  */
 export const LONG_POLL_MS = 10_000
 

@@ -1,6 +1,6 @@
 /**
- * Helpers for the handles of workflow runs, consumers and schedules. All of these are *built-in entities*: entities
- * whose commands Holdfast defines. A type's *category* says which kind it is, or 'entity' for the user's own types.
+ * Helpers for the handles of workflow runs, consumers and schedules. All of these are built-in entities. A type's
+ * *category* says which kind it is, or 'entity' for the user's own types.
  */
 
 import type { Holdfast } from '../../../client/types.js'

@@ -13,11 +13,7 @@ import { type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 import { expectNoTransaction } from './requests.js'
 
-/**
- * Implements `app.consumer`. A *consumer* passes the commits of an entity type, its *source*, to a handler. It is
- * divided into *partitions*, each of which is a built-in entity in a shard of its own. A *dead letter* is a commit that
- * the handler has failed on. Reads go to the store, and repairs to the hosts that own the partitions.
- */
+/** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
 export class ConsumerClient implements ConsumerHandle {
   readonly #context: AppContext
   readonly #name: string

@@ -49,8 +49,8 @@ export async function untilUnobstructed(
 }
 
 /**
- * Moves this app's estimate of the cluster's time past an erasure. An erased id keeps a *tombstone* with the time of
- * the erasure, and refuses older calls as late retries. The estimate lags, so a new call could otherwise look older.
+ * Moves this app's estimate of the cluster's time past an erasure. An erased id keeps a tombstone with the time of the
+ * erasure, and refuses older calls as late retries. The estimate lags, so a new call could otherwise look older.
  */
 export async function passTombstones({ directory }: AppContext): Promise<void> {
   await directory.syncTime().catch(() => {})

@@ -110,7 +110,7 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
 }
 
 /**
- * Given a definition, this adds the index's *signature*, by which a host notices that it defines the index differently.
+ * Given a definition, this adds the index's signature, by which a host notices that it defines the index differently.
  */
 function targetOf(entity: unknown, name: string): IndexSelector & { readonly type: string } {
   if (typeof entity === 'string') {

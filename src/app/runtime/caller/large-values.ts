@@ -1,7 +1,4 @@
-/**
- * The caller's side of *large values*: inputs and results of runs that are too large for a message. Such a value is
- * stored in a bucket, and the run holds a `LargeValue` reference. This uploads an input, and downloads a result.
- */
+/** The caller's side of large values. This uploads an input, and downloads a result. */
 
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isEqualValue } from '../../model/entity/equality.js'

@@ -1,4 +1,4 @@
-/** The operator's calls for an *outbox*: the messages that an entity has sent, and that have not been delivered yet. */
+/** The operator's calls for an entity's outbox. */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { DiscardWaitingMessagesOptions, WaitingMessage } from '../../model/app-types.js'
 import { expectId, isId } from '../../model/entity/definition.js'

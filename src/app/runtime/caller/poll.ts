@@ -1,4 +1,4 @@
-/** Makes *long polls* cancellable. These are requests that a host answers only once it has news, as for a watch. */
+/** Makes long polls cancellable. These are requests that a host answers only once it has news, as for a watch. */
 import { onAbort } from '../../../common/base/abort.js'
 import type { Success } from '../base/messages.js'
 import type { PendingRequest, RequestTracker } from './requests.js'

@@ -2,7 +2,7 @@
  * The caller's side of `Run.delete`, which erases a run with all its descendants (decision 0142).
  *
  * The children of a run are found in its log, as the messages that started them. If the logs may have a *gap*, an index
- * of all descendants is searched too. An *obstacle* is a text that says what a deletion has to wait for.
+ * of all descendants is searched too.
  */
 
 import type { StoredCommit } from '../../model/entity/commit.js'

@@ -1,6 +1,6 @@
 /**
- * The caller's side of two kinds of request to a workflow function. An *update* is a signal whose sender waits for the
- * handler's answer. A *published value* is one that the function offers to readers with `ctx.publish`.
+ * The caller's side of two kinds of request to a workflow function: updates, and reads of the values that it offers
+ * with `ctx.publish`.
  */
 
 import { expectOptions } from '../../../common/base/arguments.js'

@@ -50,8 +50,8 @@ import { awaitAnswer, followPublished, readPublished, watchPublished } from './r
 const RESTART_ATTEMPTS_MAX = 10
 
 /**
- * Implements `app.start`. Given a definition, it builds the run's *graph* (the steps that are known at the start) in
- * this process. Given only a name, or an input so large that it is uploaded first, it leaves that to the host.
+ * Implements `app.start`. Given a definition, it builds the run's graph in this process. Given only a name, or an input
+ * so large that it is uploaded first, it leaves that to the host.
  */
 export async function startRun(
   context: AppContext,

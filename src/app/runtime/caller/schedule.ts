@@ -1,6 +1,5 @@
 /**
- * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the *scheduler*, has them
- * all.
+ * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the scheduler, has them all.
  */
 import type { Logger } from '../../../common/base/ports.js'
 import { expectName } from '../../model/entity/definition.js'

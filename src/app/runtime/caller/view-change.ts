@@ -16,8 +16,8 @@ type ViewResult =
  */
 export class ViewChange {
   /**
-   * Whether the steps come from another *feed* than the watcher's value did. A feed is a host's sequence of the values
-   * of one view, so there is a new one after the entity has moved to another host.
+   * Whether the steps come from another feed than the watcher's value did. There is a new feed after the entity has
+   * moved to another host.
    */
   readonly isNewFeed: boolean
   /** Whether `edits()` starts by replacing the whole value. */

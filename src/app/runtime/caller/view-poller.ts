@@ -1,10 +1,8 @@
 /**
- * Watches the *views* (read-only functions of the state) of entities, by long-polling the hosts that own them.
+ * Watches the views of entities, by long-polling the hosts that own them.
  *
- * A host keeps a *feed* for each watched view: a named sequence of its values. A watcher's *cursor* names a feed and
- * its position in it, so that the host can send only the changes since. A *durable* view shows the committed state, and
- * its positions are revisions. A *live* view shows the real-time state that an entity has in memory while it is
- * watched.
+ * A watcher's cursor names the view's feed and its position in it, so that the host can send only the changes since.
+ * The positions of a durable view are revisions.
  */
 import { onAbort } from '../../../common/base/abort.js'
 import type { Clock } from '../../../common/base/ports.js'

@@ -43,8 +43,6 @@ interface IndexCheckDeps {
  * An entity's index entries are stored twice: as the rows that queries read, and as a *recorded* copy in the entity's
  * shard, from which its host knows what to delete when the state changes. So there are two comparisons. `addEntity`
  * compares the state with the recorded entries, and `finish` compares the recorded entries with the rows.
- *
- * The *catalog* lists the type's indexes. A shard's *progress* says which of them it has completed or is building.
  */
 export class IndexCheck {
   readonly #deps: IndexCheckDeps

@@ -3,10 +3,10 @@ import { type IntentKey, parseIntentKey } from '../../model/workflow/effects/int
 import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
 
 /**
- * Checks the rows of *transaction steps*, the workflow steps that commit a store transaction exactly once.
+ * Checks the rows of transaction steps, the workflow steps that commit a store transaction exactly once.
  *
- * While such a step runs, it has an *intent* row, without which its transaction cannot commit. The transaction writes a
- * *result* row. The step is *in doubt* from its start until the run knows whether the transaction committed. So every
+ * While such a step runs, it has an intent row, without which its transaction cannot commit. The transaction writes a
+ * result row. The step is in doubt from its start until the run knows whether the transaction committed. So every
  * running step must have an intent row, no other step may, and only a step in doubt may have a result row.
  *
  * `check` adds all rows of a shard first, and then calls `finish` for each entity.

@@ -18,8 +18,6 @@ interface StoredRound {
 /**
  * Checks that the journals of a shard belong to its runs, and that each unfinished run has a complete journal.
  *
- * A *journal* lists the outcomes that a workflow function has received in one *round*, which is the part of a run
- * between two calls of `continueAsNew`. An outcome that is too large for its entry is *spilled* to a row of its own.
  * `check` adds all journal rows of a shard first, and then calls `finish` for each entity.
  */
 export class JournalCheck {

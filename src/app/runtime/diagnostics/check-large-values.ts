@@ -6,8 +6,8 @@ import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/li
 import { ValueStorage } from '../storage/values/storage.js'
 
 /**
- * Checks the *large values* of workflow runs, which are stored in a bucket while the run holds only a reference. It
- * reports references whose value is missing, and values that belong to no run. It loads none of them.
+ * Checks the large values of workflow runs. It reports references whose value is missing, and values that belong to no
+ * run. It loads none of them.
  */
 export class LargeValueCheck {
   readonly #deps: LivenessDeps

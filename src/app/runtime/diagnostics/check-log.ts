@@ -13,7 +13,7 @@ import { storedStateOf } from '../../model/entity/stored-state.js'
 import { toStoredTimer } from '../../model/entity/timers.js'
 import { hasRecord } from '../owner/calls/idempotency.js'
 
-/** An entity's state, with its version and its number of *backfills* (fields that `holdfast dev` has added to it). */
+/** An entity's state, with its version and its number of backfills. */
 export interface CheckedState {
   readonly state: unknown
   readonly schemaVersion: number
@@ -26,9 +26,9 @@ export interface CheckedState {
  * Verifies the log of one entity, whose rows must be added oldest first.
  *
  * A log has one commit per revision, and some commits also have a snapshot. The check replays the commits, and compares
- * the result with each snapshot: both the state and the *pending work*, which is the timers, the undelivered messages
- * and the connected (*present*) callers. Messages that do not fit into a snapshot are stored in *overflow rows*, and
- * the snapshot only counts them.
+ * the result with each snapshot: both the state and the pending work, which is the timers, the undelivered messages and
+ * the present callers. Messages that do not fit into a snapshot are stored in overflow rows, and the snapshot only
+ * counts them.
  *
  * It keeps only the call ids and the commits since the last snapshot in memory.
  */
@@ -113,8 +113,8 @@ export class LogCheck {
     if (cause.kind === 'timer' && timeMs < pending.timers.dueMsOf(cause.name))
       report(`fires the timer ${cause.name}, which was not due`)
     if (cause.kind === 'settlement' && !pending.messages.has(cause.messageId)) {
-      // A commit *settles* a message once it is delivered or given up. An unknown message may be one of the overflow
-      // messages from before the first snapshot, of which we know only the number.
+      // An unknown message may be one of the overflow messages from before the first snapshot, of which we know only
+      // the number.
       if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
       else report(`settles the message ${cause.messageId}, which was not pending`)
     }

@@ -1,9 +1,6 @@
 /**
  * The consistency check of an app's stored data, like `fsck`. It scans one snapshot of the store backward, and passes
- * the rows of each shard (a hash partition of an entity type) to a `ShardCheck`.
- *
- * A *live state* is an entity's optional second state, which changes in memory many times a second, and is stored only
- * as a *checkpoint*. Workflow *runs* are entities too.
+ * the rows of each shard to a `ShardCheck`.
  */
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'

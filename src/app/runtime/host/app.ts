@@ -2,9 +2,8 @@
  * Implements `App`, the object that `createApp` returns, and its startup and shutdown.
  *
  * Every process with an `App` is a *caller*: it can send requests to entities and workflow runs. A process that lists
- * definitions is also a *host*: it owns shards (hash partitions of the entities), runs tasks in its worker, and
- * announces itself with heartbeats in the app's *registry* in the store. The *directory* is a process's cached view of
- * that registry.
+ * definitions is also a *host*: it owns shards, runs tasks in its worker, and announces itself with heartbeats in the
+ * app's *registry* in the store. The *directory* is a process's cached view of that registry.
  *
  * The functions named `…Of(app)` give other parts of Holdfast access to internals that the public `App` type hides.
  */

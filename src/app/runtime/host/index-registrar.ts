@@ -19,7 +19,7 @@ import { purgeDropped, updateCatalog } from '../storage/indexes/catalog.js'
 import type { StoredIndex } from '../storage/indexes/read.js'
 
 /**
- * Keeps the stored list of each entity type's indexes (its *catalog*) in line with the code that the app's hosts run.
+ * Keeps each entity type's catalog of indexes in line with the code that the app's hosts run.
  *
  * An index is identified by its *signature*, which is derived from its declaration. A catalog also records the current
  * *release* (the version and signatures of the host that started last) and the one before it. An index is *dropped*

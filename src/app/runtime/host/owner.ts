@@ -62,10 +62,9 @@ interface ShardSlot {
 }
 
 /**
- * Manages the shards that this host owns, and holds the services that they share. A *shard* is a hash partition of an
- * entity type. The router *assigns* each shard to a host, which is only a hint. A host becomes the owner by *claiming*
- * the shard: it writes its claim id into the *shard record* in the store, after which the writes of the former owner
- * fail with `FencedError`.
+ * Manages the shards that this host owns, and holds the services that they share. The router assigns each shard to a
+ * host, which is only a hint. A host becomes the owner by claiming the shard: it writes its claim id into the shard
+ * record in the store, after which the writes of the former owner fail with `FencedError`.
  *
  * Shards are claimed lazily, when a request arrives or `#check` finds work that is due. They are released when the
  * router assigns them to another host.

@@ -11,8 +11,9 @@ const POLL_INTERVAL_MS = 100
 /**
  * Holds back a new host's first reads of a type's indexes, whose entries may be from before one of its migrations.
  *
- * Meanwhile the shards *refresh* them: they load each entity, and make an index unreadable if an entry has changed. The
- * wait is bounded, because most migrations change no entry, and must not take a large type's lists down (decision 0260).
+ * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. The
+ * wait is bounded, because most migrations change no entry, and must not take a large type's lists down (decision
+ * 0260).
  */
 export class RefreshWaits {
   readonly #host: HostServices & LocalHost

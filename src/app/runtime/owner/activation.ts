@@ -1,13 +1,11 @@
 /**
  * One entity in the memory of the host that owns its shard.
  *
- * A *step* here is one state transition of the entity, and not a workflow's step. The *machine* runs the handlers and
- * produces the steps. The shard's *driver* is the extra logic of a built-in type, such as dispatching a run's tasks. A
- * *sweep* is the host's periodic maintenance, which also evicts unused entities.
+ * A *step* here is one state transition of the entity, and not a workflow's step. A *sweep* is the host's periodic
+ * maintenance, which also evicts unused entities.
  *
  * A *suspended* entity runs no code at all. A *quarantine* is milder: it restricts only the inputs that have blocked a
- * host before. A *lease* shows that a caller is still watching, and so is *present*. *Live state* is a second state
- * that changes without commits, and is saved now and then as a *checkpoint*.
+ * host before.
  */
 
 import { assert } from '../../../common/base/assert.js'

@@ -1,6 +1,6 @@
 /**
- * The hooks through which a built-in type, such as a workflow, extends the owner of its shards. A *claim* is one period
- * during which a host owns a shard. A *step* here is one state transition of an entity, and not a workflow's step.
+ * The hooks through which a built-in type, such as a workflow, extends the owner of its shards. A *step* here is one
+ * state transition of an entity, and not a workflow's step.
  */
 
 import type { Call, EntityMachine, Step } from '../../model/entity/machine.js'

@@ -173,7 +173,7 @@ function isPending(
   { kind, subject, since, messageId }: EntityFailure,
   { timers, messages, present }: PendingWork,
 ): boolean {
-  // The *tick* of a game loop runs only while callers are *present*, which means that they watch the entity.
+  // The tick of a game loop runs only while callers are present.
   if (kind === 'tick') return present.size > 0
   if (kind === 'presence' || isWarning(kind)) return true
   if (kind === 'timer') return timers.dueMsOf(subject) === since

@@ -1,9 +1,8 @@
 /**
  * Decides which entities stay in a host's memory, and in which form.
  *
- * An *activation* is an entity in memory. Its state is either *unpacked* (objects, ready for use) or *packed* (encoded,
- * and much smaller). A *sweep* is the periodic pass over all activations. A *tick* here is one turn of the event loop.
- * A *feed* holds the value of a watched view. An entity is *dormant* if its type knows that it will not be needed soon.
+ * An activation's state is either *unpacked* (objects, ready for use) or *packed* (encoded, and much smaller). A *tick*
+ * here is one turn of the event loop. An entity is *dormant* if its type knows that it will not be needed soon.
  */
 
 import { expectOptions } from '../../../common/base/arguments.js'

@@ -1,9 +1,7 @@
 /**
- * One shard on the host that owns it. A *shard* is a hash partition of an entity type. A host becomes its owner by a
- * *claim*, and the *fence* makes the host's writes fail once another host has claimed the shard.
+ * One shard on the host that owns it.
  *
- * An *activation* is an entity in memory. A *step* is one state transition of an entity, and steps are committed in
- * *batches*. The *driver* is the extra logic of a built-in type, such as dispatching the tasks of workflow runs.
+ * A *step* is one state transition of an entity, and steps are committed in batches.
  *
  * The stored *timer index* says when entities have timers or messages due. It is scanned once per *period*, and its
  * entries become *alarms*, which are timers in memory.
@@ -181,8 +179,8 @@ export class Shard implements ParentShard {
       watchers > 0
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('shardCallsMax', this.#calls + calls)
-    // A *lease* says that a caller is still watching. It is answered at once, and so adds to no backlog. If a busy host
-    // refused leases, its entities would see their callers disconnect.
+    // A lease is answered at once, and so adds to no backlog. If a busy host refused leases, its entities would see
+    // their callers disconnect.
     if (request.op !== 'leases' && (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)))
       return respond(overloaded(request.type))
     if (this.driver?.isOverloadedBy?.(request)) return respond(overloaded(request.type))
@@ -228,7 +226,7 @@ export class Shard implements ParentShard {
       .catch(this.end)
   }
 
-  /** Returns a unique name for a *feed*, which is the series of values that the watchers of one view receive. */
+  /** Returns a unique name for a feed. */
   newFeedName(): string {
     this.#feeds++
     return `${this.fence.claimId}.${this.#feeds}`
@@ -409,7 +407,7 @@ export class Shard implements ParentShard {
     if (request.op === 'events' || (request.op === 'watch' && !request.isLive) || request.op === 'output') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
     // Always load for a call from before the claim. If it blocked the previous owner, it has left no commit, but there
-    // is a *quarantine* row that keeps it from running again.
+    // is a quarantine row that keeps it from running again.
     if (call === undefined || this.isBeforeClaim(call.issuedAt) || this.activations.has(request.id)) return 'soon'
     const isGenerated = call.createsEntity && call.issuedAt > this.#unloadedCreatedByMs
     return isGenerated || this.storedIds.isAbsent(request.id) ? 'none' : 'soon'

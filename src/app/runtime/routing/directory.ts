@@ -37,8 +37,8 @@ export async function readAppRegistry(db: Holdfast, app: string) {
 }
 
 /**
- * This process's view of an app's *registry*, the stored list of its hosts, entity types and indexes. On a host, it
- * also writes the host's registration and heartbeats. A process that is not a host is called a caller.
+ * This process's view of an app's registry. On a host, it also writes the host's registration and heartbeats. A process
+ * that is not a host is called a caller.
  *
  * It also estimates the cluster's time. Every store version contains the time of its write, so each heartbeat that is
  * written or read gives a sample. Nothing depends on this machine's wall clock.

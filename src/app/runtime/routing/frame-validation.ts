@@ -1,5 +1,5 @@
 /**
- * Validates the untrusted frames that a host receives. A frame is an array of *envelopes*, the protocol's messages.
+ * Validates the untrusted frames that a host receives. A frame is an array of envelopes, the protocol's messages.
  * Anything that passes can be decoded in linear time, encoded again, and forwarded to another host.
  *
  * The validators mirror the types in messages.ts, which explains the fields. `anyOf(exactly(undefined), …)` marks an

@@ -26,9 +26,8 @@ const INVALID_REQUEST = failure({
 })
 
 /**
- * Accepts connections from callers and other hosts, and dispatches their *envelopes* (the messages of the host
- * protocol) to the host in this process. An envelope is a tuple that starts with its name. In those that expect a
- * reply, the request id comes next.
+ * Accepts connections from callers and other hosts, and dispatches their envelopes to the host in this process. An
+ * envelope is a tuple that starts with its name. In those that expect a reply, the request id comes next.
  */
 export class InboundConnections {
   readonly #ports: AppPorts

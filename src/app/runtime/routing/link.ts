@@ -24,8 +24,8 @@ const MISSED_PING_TICKS = 2
 /** A link is idle once it has had no request in flight for this many ticks. */
 const IDLE_AFTER_TICKS = 5
 /**
- * An idle link may *rest*, which is to skip its pings. It still pings after this many ticks (ten seconds), because
- * hosts close silent connections.
+ * An idle link may rest, which is to skip its pings. It still pings after this many ticks (ten seconds), because hosts
+ * close silent connections.
  */
 const REST_TICKS_MAX = 50
 const NO_ANSWER = 'it does not answer'
@@ -118,9 +118,9 @@ export class HostLink {
   }
 
   /**
-   * Handles the report of a *monitor*, another host that pings this link's host on every tick. If this link was
-   * resting, it began to count the silence late, so it adopts the monitor's count. It does so only if the host has
-   * missed a ping here too, because the fault may be in the monitor's own connection.
+   * Handles the report of a monitor, another host that pings this link's host on every tick. If this link was resting,
+   * it began to count the silence late, so it adopts the monitor's count. It does so only if the host has missed a ping
+   * here too, because the fault may be in the monitor's own connection.
    */
   onSilenceReported(ticks: number): void {
     const hasMissedPing = (this.#channel?.silentTicks ?? 0) >= MISSED_PING_TICKS

@@ -9,7 +9,7 @@ const MONITORED_HOSTS = 2
 export type SilenceReport = readonly [host: string, ticks: number]
 
 /**
- * Chooses which connections to hosts (links) to ping on each *tick* of the ping timer, so that an app with many hosts
+ * Chooses which connections to hosts (links) to ping on each tick of the ping timer, so that an app with many hosts
  * need not ping every pair every time (decision 0166).
  *
  * The hosts form a ring by name. Each is the *monitor* of the next two that are up: it pings them on every tick, and

@@ -59,11 +59,10 @@ interface Placement {
 }
 
 /**
- * Routes each request to the host that should own its shard (a hash partition of an entity type): the first reachable
- * host in rendezvous hash order (Thaler and Ravishankar 1998). A host is either this process (`LocalHost`) or a
- * connection to another (`HostLink`).
+ * Routes each request to the host that should own its shard: the first reachable host in rendezvous hash order (Thaler
+ * and Ravishankar 1998). A host is either this process (`LocalHost`) or a connection to another (`HostLink`).
  *
- * Routing is only a hint. A host owns a shard once it has *claimed* it, by writing the shard's record in the store. A
+ * Routing is only a hint. A host owns a shard once it has claimed it, by writing the shard's record in the store. A
  * host forwards a request only to a host ranked above itself, so requests never loop, even if hosts disagree about who
  * is alive.
  *

@@ -1,8 +1,8 @@
 /**
  * Deletes all rows of an app (decision 0143).
  *
- * A deletion begins by rewriting the app's *incarnation* row. Hosts make their heartbeats and their claims of shards
- * conditional on that row's version, so from then on they are *fenced*: those writes fail. The row is deleted last.
+ * A deletion begins by rewriting the app's incarnation row. Hosts make their heartbeats and their claims of shards
+ * conditional on that row's version, so from then on they are fenced: those writes fail. The row is deleted last.
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG, deployKeys } from '../../../common/base/app-keys.js'
@@ -79,7 +79,7 @@ export async function deleteAppRows(db: Holdfast, app: string): Promise<boolean>
 }
 
 /**
- * Returns the span of the keys whose first element (their *key group*) is the tuple `group`, or begins with it. A group
+ * Returns the span of the keys whose first element (their key group) is the tuple `group`, or begins with it. A group
  * that continues with a nested tuple is outside the span.
  */
 export function keyGroupsUnder(group: RowKey): Span {

@@ -1,10 +1,5 @@
 /**
- * Runs one attempt of a task on a worker. The request to run it is a *job*, which takes one of the task's *slots* (its
- * `concurrency`). Inline steps, which a workflow function defines with `ctx.step`, run in the same way. "Step" here
- * always means a workflow's step.
- *
- * The worker sends *reports* about the job to the *owner*, the host that has the run. The handler's `ctx.write` sends
- * *chunks* to the run's output stream. A run is *stuck* if it cannot go on without an operator.
+ * Runs one attempt of a task on a worker. Inline steps run in the same way. "Step" here always means a workflow's step.
  */
 import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
@@ -154,7 +149,7 @@ export class JobExecution implements WorkerJob {
       logFields: logFieldsOf(job),
       timeoutMs: task.timeoutMs,
       asyncContext: task.asyncContext,
-      // A *deferral* is a retry that the handler has asked for. It does not use up an attempt.
+      // A deferral is a retry that the handler has asked for. It does not use up an attempt.
       job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
     }
@@ -273,7 +268,7 @@ export class JobExecution implements WorkerJob {
 
   /**
    * Returns what runs the handler in a subprocess, or undefined to run it in this process. A subprocess is for isolated
-   * tasks, and for *suspects*: jobs that were repeatedly lost with their hosts, and may be causing the crashes.
+   * tasks, and for suspects, which may be crashing their hosts.
    */
   #isolation(): TaskIsolation | undefined {
     const { isolation } = this.#host.ports
@@ -351,8 +346,8 @@ export class JobExecution implements WorkerJob {
   }
 
   /**
-   * Reports how the handler has ended. If the job was aborted before, a result is still reported, but as *late*: it
-   * does not complete the step, and only shows that the work was done.
+   * Reports how the handler has ended. If the job was aborted before, a result is still reported, but as late: it does
+   * not complete the step, and only shows that the work was done.
    */
   #end(ending: { readonly value: unknown } | { readonly error: unknown }): void {
     if (this.#phase === 'running') {
@@ -431,7 +426,7 @@ export class JobExecution implements WorkerJob {
     return { type: 'failed', error: message, failure, maxAttempts: 1, late: lateResultOf(value, 'the timeout') }
   }
 
-  /** The handler went on after the fault, so the failure is not *definite*: the attempt may have had its effect. */
+  /** The handler went on after the fault, so the failure is not definite: the attempt may have had its effect. */
   #outcomeOfFault({ error }: Fault): JobOutcome {
     const outcome = this.#outcomeOfError(error)
     return outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome
@@ -481,7 +476,7 @@ export class JobExecution implements WorkerJob {
 
   /**
    * Decides whether and when the task is retried. A *deferral* is a retry that the handler has asked for with
-   * `RetryAfter`, and does not use up an attempt. A *definite* failure is one that is known to have had no effect.
+   * `RetryAfter`, and does not use up an attempt.
    */
   #outcomeOfError(error: unknown): JobOutcome {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }

@@ -32,7 +32,7 @@ interface Batch {
 }
 
 /**
- * Implements `ctx.write` for one call of a task's handler. Each written value is a *chunk* of the run's output stream.
+ * Implements `ctx.write` for one call of a task's handler. Each written value is a chunk of the run's output stream.
  *
  * The chunks go to the host that owns the run, in order and one batch at a time. A batch is repeated until it is stored
  * or refused. The owner refuses it if the attempt has been replaced, and all further chunks are then dropped.

@@ -7,7 +7,7 @@ interface SuspectsDeps {
 }
 
 /**
- * Paces the *suspects* of a worker: jobs that were repeatedly lost with their hosts, and so may be causing the crashes.
+ * Paces the suspects of a worker: jobs that were repeatedly lost with their hosts, and so may be causing the crashes.
  *
  * The first suspect runs alone, so that the next crash can be attributed to it. Usually all are innocent, because the
  * hosts died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash while

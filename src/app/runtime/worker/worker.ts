@@ -1,12 +1,9 @@
 /**
  * The part of a host that runs tasks and workflow functions.
  *
- * A *job* is one attempt of a task, or one stretch of work of a workflow function. Jobs come from *owners*: the hosts
- * that own the shards of the runs. The worker sends *reports* of each job's progress and outcome back. An owner
- * *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the job. A *suspect*
- * is a job that was repeatedly lost with its host, and may be causing the crashes.
- *
- * Each task has a number of *slots*, which limit its concurrent jobs. An owner reserves slots before it sends jobs.
+ * Jobs come from the hosts that own the shards of the runs. The worker sends reports of each job's progress and outcome
+ * back. An owner *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the
+ * job.
  */
 import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'

@@ -8,7 +8,7 @@ import type { Shard } from '../../owner/shard.js'
 import type { DeliveredCommit, EncodedCommit } from '../../storage/consumers/items.js'
 
 /**
- * Decodes the commits that a consumer has read from its *source* entity type, into the objects that its handler gets.
+ * Decodes the commits that a consumer has read from its source entity type, into the objects that its handler gets.
  * Each call of the handler gets new ones, because it may change them. Loading a state runs the source's migrations.
  *
  * @throws HoldfastError if this host's definition of the source cannot load a state.
@@ -36,7 +36,7 @@ function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs:
   const { ports, router } = shard.host
   const { source } = shard.definition as ConsumerDefinition
   const entity = sourceEntity(shard.key.app, source, id)
-  // No state was stored with this commit. That is reported like history that has been deleted, or *trimmed*.
+  // No state was stored with this commit. That is reported like history that has been deleted, or trimmed.
   if (state === undefined)
     throw trimmedError(entity, revision, 'it was dead-lettered before the consumer had withState, so skip it')
   const snapshot = decode<Snapshot>(state)

@@ -36,12 +36,12 @@ const DEAD_LETTER_TIME_SLICE_MS = 1_000
 const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
 /**
- * Runs one partition of a consumer on the host that owns it. A *consumer* passes the commits of an entity type, its
- * *source*, to a handler. The partition is itself an entity, whose state has the *offset*: how far it has read.
+ * Runs one partition of a consumer on the host that owns it. The partition is itself an entity, whose state has the
+ * offset.
  *
- * The driver passes one batch at a time to the handler. It commits the handler's *effects* (rows and messages) together
- * with the new offset, before it starts the next batch. A commit that keeps failing is *dead-lettered*: it is copied
- * aside, so that the partition can go on, and is retried between batches.
+ * The driver passes one batch at a time to the handler. It commits the handler's effects together with the new offset,
+ * before it starts the next batch. A commit that keeps failing is dead-lettered: it is copied aside, so that the
+ * partition can go on, and is retried between batches.
  */
 export class PartitionDriver implements ShardDriver<Activation> {
   /** The driver waits for full receivers by itself (see `#commit`), so the owner's backpressure leaves it alone. */

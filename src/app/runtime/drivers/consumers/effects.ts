@@ -1,7 +1,6 @@
 /**
- * Calls the handler of a consumer with a batch of commits. The handler's *effects*, the rows that it puts or deletes
- * and the messages that it sends, are only buffered here. The partition's driver commits them together with its new
- * offset.
+ * Calls the handler of a consumer with a batch of commits. The handler's effects, the rows that it puts or deletes and
+ * the messages that it sends, are only buffered here. The partition's driver commits them together with its new offset.
  */
 import { expectOutsideTransaction } from '../../../../client/transactions/callback-scope.js'
 import { expectArgument, expectNoExtraArguments, invalidArgument } from '../../../../common/base/arguments.js'

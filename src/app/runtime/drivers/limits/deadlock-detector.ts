@@ -1,6 +1,6 @@
 /**
- * Breaks deadlocks between *limits*, which are semaphores across all hosts. For example, one run holds limit A and
- * waits for B, while another holds B and waits for A. `findDeadlock` searches for such a cycle in the stored state.
+ * Breaks deadlocks between limits. For example, one run holds limit A and waits for B, while another holds B and waits
+ * for A. `findDeadlock` searches for such a cycle in the stored state.
  */
 import { messageOf } from '../../../model/entity/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'

@@ -1,7 +1,6 @@
 /**
- * Searches for a deadlock among *limits*, which are semaphores across all hosts (decision 0090). A built-in entity, the
- * *limiter*, grants a limit's *permits* to runs or to single steps. The search follows the wait-for graph through the
- * stored state: from a limit to the holders of its permits, and from each holder to the limits that it waits for.
+ * Searches for a deadlock among limits (decision 0090). The search follows the wait-for graph through the stored state:
+ * from a limit to the holders of its permits, and from each holder to the limits that it waits for.
  */
 import { shardNumber } from '../../../model/entity/rows.js'
 import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'

@@ -9,8 +9,8 @@ import { tasksIn } from '../../../model/workflow/api/task.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 
 /**
- * Adds the *limiter*, the built-in entity type that enforces concurrency and rate limits, to the types of a host that
- * has workflows. It is added even if no limit is found, because a workflow's code may name one only when it runs.
+ * Adds the built-in limiter type to the types of a host that has workflows. It is added even if no limit is found,
+ * because a workflow's code may name one only when it runs.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if two limits have the same name but different settings.
  */

@@ -9,8 +9,8 @@ import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
 import { TaskQueue } from './task-queue.js'
 
 /**
- * Once a host is over its limit of outstanding tasks, it rejects new runs of each *fairness key* (such as a tenant)
- * that has more than this share of the limit. Keys with few tasks can still start runs.
+ * Once a host is over its limit of outstanding tasks, it rejects new runs of each fairness key (such as a tenant) that
+ * has more than this share of the limit. Keys with few tasks can still start runs.
  */
 const KEY_SHARE = 1 / 1_000
 /** Longer than the pause between the retries of a message, and than the start of a host. */

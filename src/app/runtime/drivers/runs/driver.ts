@@ -1,14 +1,9 @@
 /**
- * The part of a host that drives the workflow runs of one shard that it *owns*. Each run is an entity, and an
- * `Activation` is such an entity in memory.
+ * The part of a host that drives the workflow runs of one shard that it owns.
  *
- * - A *job* is one attempt of a task at a worker, which sends *reports* back. A workflow function runs as a job too,
- *   and reports its *turns*: in each, it has received the outcome of one step, and has run until it had to wait.
  * - A host can lose a shard without noticing. To *confirm* ownership is to have the store check that it has not.
  * - To *prepare* a task is to load its run and confirm ownership. Both take time, and `maybeJob` is synchronous.
  * - To *reconcile* is to ask a worker which jobs it already has, and to *adopt* those that are still needed.
- *
- * A host's *claim* is one period during which it owns the shard.
  *
  * "Step" has two meanings. A *workflow step* is a unit of work in a run, and the code calls it a `node`. An *entity
  *   step* (`Step`, `activation.step`) is one state transition of the run, which becomes one commit. An *inline step* is
@@ -235,9 +230,9 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   /**
    * Handles a caller's wait for a result or for output, or a worker's report.
    *
-   * A job's report usually has its outcome, and ends it. But a *notice*, such as progress, does not end the job. A
-   * *late* outcome comes from a job that has already been aborted. A report is *superseded* if the job has moved to
-   * other workers, which happens when the reporting worker was presumed lost.
+   * A job's report usually has its outcome, and ends it. But a notice, such as progress, does not end the job. A late
+   * outcome comes from a job that has already been aborted. A report is *superseded* if the job has moved to other
+   * workers, which happens when the reporting worker was presumed lost.
    */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result')
@@ -570,8 +565,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    * Builds the job for a worker. An open task's inputs never change, so they are durable if the commit that made it
    * ready is.
    *
-   * A *suspect* is a task that was lost with its host so often that it may be causing the crashes. A worker runs it
-   * alone, or beside other suspects if `mayJoinSuspects` is set.
+   * A worker runs a suspect alone, or beside other suspects if `mayJoinSuspects` is set.
    */
   #jobOf(run: RunState, queued: QueuedTask): Job {
     const { id, task, jobId } = queued

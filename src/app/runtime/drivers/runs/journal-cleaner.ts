@@ -1,8 +1,7 @@
 /**
  * Deletes the rows that a workflow function no longer needs, so that a run which goes on forever has a bounded size.
  *
- * A *round* is the part of a run between two calls of `ctx.continueAsNew`, counted from 0. Each round has a *journal*
- * of the function's *turns* (its reactions to outcomes). The run's *log* of commits and its output span all rounds.
+ * Each round has its own journal. The run's log of commits and its output span all rounds.
  */
 import type { StoredCommit } from '../../../model/entity/commit.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
@@ -90,7 +89,7 @@ async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
   if (snapshot > 1) await eraseLog(shard, run, snapshot - 1)
 }
 
-/** Returns the first turn of a journal. It skips *withdrawals*, the entries with which a restart takes turns back. */
+/** Returns the first turn of a journal. It skips withdrawals, the entries with which a restart takes turns back. */
 async function firstTurnOf({ host }: Shard, journal: JournalId): Promise<StoredTurn | undefined> {
   for (let index = 0; ; ) {
     const entries = await host.ports.db.get<JournalEntry[]>(journalKeys.entries(journal, index))

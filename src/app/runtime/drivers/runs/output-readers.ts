@@ -19,8 +19,7 @@ interface ReaderGroup {
 }
 
 /**
- * Answers the long polls for one run's *output*, the stream of events that its tasks write with `ctx.write`. Readers
- * pull, so nothing is queued for one that is slow.
+ * Answers the long polls for one run's output. Readers pull, so nothing is queued for one that is slow.
  *
  * A reader names the position after which it wants events. The newest events, those after `tail.cachedAfter`, come from
  * memory. A reader that is further behind *catches up* from the store.

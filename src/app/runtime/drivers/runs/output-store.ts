@@ -1,8 +1,8 @@
 /**
- * Reads and trims the stored rows of a run's *output*, the stream of the *chunks* that its tasks pass to `ctx.write`.
+ * Reads and trims the stored rows of a run's output.
  *
  * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. A row is
- * keyed by the position of its last event, and holds *segments*, each of which has consecutive events of one step.
+ * keyed by the position of its last event, and holds segments, each of which has consecutive events of one step.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey, RowKey } from '../../../model/entity/rows.js'
@@ -44,7 +44,7 @@ export async function readRows(db: Holdfast, run: EntityKey, { after, upTo }: { 
 }
 
 /**
- * Returns how many chunks are stored from a step's *writer*, the attempt that currently may write for it. `revision`
+ * Returns how many chunks are stored from a step's writer, the attempt that currently may write for it. `revision`
  * identifies the commit that made it the writer. Its chunks are numbered, so this scans backwards for its last segment.
  */
 export async function countChunks(db: Holdfast, run: EntityKey, step: string, revision: number): Promise<number> {

@@ -1,7 +1,4 @@
-/**
- * The types that the `Dispatcher` of a host shares with the drivers of the workflow shards that the host *owns*. When
- * an attempt of a task is sent to a worker, it is called a *job*.
- */
+/** The types that the `Dispatcher` of a host shares with the drivers of the workflow shards that the host owns. */
 import type { BlockedJob } from '../../../model/entity/rows.js'
 import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'

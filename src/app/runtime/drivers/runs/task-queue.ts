@@ -15,12 +15,12 @@ const NO_WORKER_MARKS_PER_TICK = 200
 const GRANT_MS = 100
 
 /**
- * The queue of one task definition, across all shards that this host owns. A worker has a *slot* for each *job*
- * (attempt of the task) that it can run at once. The queue requests slots from the workers that have the task, so that
- * all get about the same number of jobs. It fills the granted slots by priority, and round-robin by fairness key.
+ * The queue of one task definition, across all shards that this host owns. The queue requests slots from the workers
+ * that have the task, so that all get about the same number of jobs. It fills the granted slots by priority, and
+ * round-robin by fairness key.
  *
- * A task at the front may first have to be *prepared*: its run is loaded, and ownership of its shard is confirmed. If
- * no worker has the task for too long, the queue marks the waiting runs as stuck.
+ * A task at the front may first have to be prepared: its run is loaded, and ownership of its shard is confirmed. If no
+ * worker has the task for too long, the queue marks the waiting runs as stuck.
  */
 export class TaskQueue {
   readonly #ports: AppPorts

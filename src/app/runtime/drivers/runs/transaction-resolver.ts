@@ -29,9 +29,9 @@ interface Attempt {
  * Finds out whether a `ctx.transaction` step has committed, when its attempt has ended without a result, as in a crash
  * of its worker (decision 0093).
  *
- * The step's transaction commits only while the run keeps an *intent row*, and it writes a *result row*. The run
- * deletes the intent row when the attempt ends. From then on nothing can commit, so the result row exists exactly if
- * the transaction has committed. Reading it takes no user code, so this works even if the workflow's function is gone.
+ * The step's transaction commits only while the run keeps an intent row, and it writes a result row. The run deletes
+ * the intent row when the attempt ends. From then on nothing can commit, so the result row exists exactly if the
+ * transaction has committed. Reading it takes no user code, so this works even if the workflow's function is gone.
  */
 export class TransactionResolver {
   readonly #shard: Shard

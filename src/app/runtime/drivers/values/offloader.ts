@@ -13,8 +13,8 @@ import { pendingValue, type ValueStorage } from '../../storage/values/storage.js
 const RETRY_DELAY_MS = 1_000
 
 /**
- * Makes room in the state of runs that are getting full. To *offload* a value is to store it in the workflow's bucket
- * of large values, and to keep only a reference in the run. This serves the runs of one shard, one value at a time per
+ * Makes room in the state of runs that are getting full. To offload a value is to store it in the workflow's bucket of
+ * large values, and to keep only a reference in the run. This serves the runs of one shard, one value at a time per
  * run. Further results wait meanwhile, so that they cannot fill the run faster than it is emptied.
  */
 export class Offloader {

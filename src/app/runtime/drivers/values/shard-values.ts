@@ -22,9 +22,9 @@ import { isLargeStart, prepareStart } from './prepare-start.js'
 const CHUNK_BYTES = 1024 * 1024
 
 /**
- * Handles *large values* for the runs of one owned shard. Such a value is stored in a bucket, and the run holds only a
- * `LargeValue` reference. A run's commands are synchronous, so this class does the I/O before or after them: it loads
- * large inputs, stores results that do not fit into their run, and serves large results to callers in chunks.
+ * Handles large values for the runs of one owned shard. A run's commands are synchronous, so this class does the I/O
+ * before or after them: it loads large inputs, stores results that do not fit into their run, and serves large results
+ * to callers in chunks.
  */
 export class ShardValues {
   readonly #shard: Shard

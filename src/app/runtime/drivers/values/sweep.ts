@@ -1,6 +1,4 @@
-/**
- * Garbage collection of *large values*: the inputs and results of runs that are stored in a bucket, outside the runs.
- */
+/** Garbage collection of the large values of runs. */
 import type { Bucket, BucketInfo } from '../../../../client/buckets/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'

@@ -19,12 +19,11 @@ interface ChargedList {
 }
 
 /**
- * Serves the watches of lists on one host (decisions 0139 and 0195). A *list* is the part of an index that browsers may
- * query. Watchers send long polls, and all who have the same query share one `WatchedList`.
+ * Serves the watches of lists on one host (decisions 0139 and 0195). Watchers send long polls, and all who have the
+ * same query share one `WatchedList`.
  *
- * A list is sent as *feeds*: named series of values, in which each watcher has a position, its *cursor*. A list counts
- * toward the host's memory budget for feeds, and is charged to the *payers* of its first watcher: the host, and for a
- * browser also its user and network.
+ * A list is sent to its watchers as feeds. A list counts toward the host's memory budget for feeds, and is charged to
+ * the *payers* of its first watcher: the host, and for a browser also its user and network.
  */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }

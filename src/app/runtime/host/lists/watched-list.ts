@@ -38,7 +38,7 @@ export function listNotReadyError(type: string): HoldfastError {
  * One `ListReader` has the rows for all. After a change it calls `onChange`, and `RefreshQueue` decides when to call
  * `takeTurn`.
  *
- * The watchers who have loaded equally far share a *feed*: a named series of values, which sends the difference from one
+ * The watchers who have loaded equally far share a feed: a named series of values, which sends the difference from one
  * value to the next. The position of a value in a feed is the number of the read that has produced it.
  */
 export class WatchedList {

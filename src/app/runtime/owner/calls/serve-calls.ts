@@ -2,10 +2,8 @@
  * Serves a request with calls to one entity. It *classifies* each call as new, repeated or too old, which may need a
  * read from the store. It then runs the new ones, and replies after the commit.
  *
- * Running a call is one *step* (state transition) of the entity. The step is undone if it sends a message to a *full*
- * receiver, one for which too many messages are already waiting. The *driver* is the extra logic of a built-in type,
- * and may defer, hold or refuse calls. A *receipt* is a row that keeps a call's outcome until the workflow run that
- * made the call releases it.
+ * Running a call is one *step* (state transition) of the entity. The step is undone if it sends a message to a full
+ * receiver. The shard's driver may defer, hold or refuse calls.
  */
 import { assertNever } from '../../../../common/base/assert.js'
 import type { Call } from '../../../model/entity/machine.js'

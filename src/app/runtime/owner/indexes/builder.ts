@@ -1,9 +1,8 @@
 /**
  * Fills in the index entries of a shard's existing entities, in the background.
  *
- * A *build* adds an index to the entities that existed before it was declared. A *refresh* computes all entries again,
- * because new code may migrate the stored states differently. Each has a position: the id of the first entity that it
- * has not done yet. A build is *blocked* at an entity whose entries cannot be computed, and retries it periodically.
+ * Each build or refresh has a position: the id of the first entity that it has not done yet. A build is *blocked* at an
+ * entity whose entries cannot be computed, and retries it periodically.
  */
 import { type Build, withBuild } from '../../../model/entity/indexes/progress.js'
 import { compareIds, keys, parseIdIndexKey } from '../../../model/entity/rows.js'
@@ -30,8 +29,8 @@ interface Page {
 
 /**
  * Builds and refreshes the indexes of an owned shard, by visiting its entities in the order of their ids. A visit loads
- * the entity into memory (its *activation*) and writes from there, so it cannot race with the entity's commands. The
- * next owner resumes after the last page.
+ * the entity into memory and writes from there, so it cannot race with the entity's commands. The next owner resumes
+ * after the last page.
  */
 export class IndexBuilder {
   isWorking = false

@@ -1,8 +1,7 @@
 /**
- * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
- * a periodic *checkpoint* stores it. Each present caller can set an *input*, such as a direction, which the ticks read.
- * A tick can also take a durable *step* (a state transition of the entity, which is committed), for example by emitting
- * an event. Its result is then shown to watchers only once that step is committed.
+ * Runs the ticks of an entity's live state, and stores its checkpoints. A tick changes only memory, unless it takes a
+ * durable *step* (a state transition of the entity, which is committed), for example by emitting an event. Its result
+ * is then shown to watchers only once that step is committed.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
@@ -23,7 +22,7 @@ const WARNING_INTERVAL_MS = 10_000
 
 /**
  * The live state of an entity on its owner: it ticks while callers are present, and writes the checkpoints. After a
- * failed command, the entity's durable state (its *machine*) may be reloaded from the log. This object is kept outside
+ * failed command, the entity's durable state (its machine) may be reloaded from the log. This object is kept outside
  * the machine, so that such a reload does not rewind the live state.
  */
 export class LiveLoop implements Ticking {

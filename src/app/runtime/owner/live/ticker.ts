@@ -1,7 +1,4 @@
-/**
- * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
- * a periodic *checkpoint* stores it. This file decides when ticks and checkpoints are due.
- */
+/** Decides when the ticks and checkpoints of live states are due. */
 import type { LiveDefinition } from '../../../model/entity/live/types.js'
 import type { ShardServices } from '../services.js'
 

@@ -1,8 +1,4 @@
-/**
- * An entity's *live state* is the state of its game loop. A *tick* changes it in memory many times per second, and only
- * a periodic *checkpoint* stores it. This file serves the watchers of its views. A *feed* holds the current value of
- * one watched view, for all watchers that pass the same arguments.
- */
+/** Serves the watchers of the views of an entity's live state. */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { missingEntityError, requiresEntity } from '../../../model/entity/existence.js'
 import { evaluateLiveView } from '../../../model/entity/live/view.js'

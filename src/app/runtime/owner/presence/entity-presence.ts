@@ -1,7 +1,7 @@
 /**
- * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
- * renewing a *lease* for it at the entity's owner. Leases are only in memory, but the set of present callers is part of
- * the entity's log. Time is counted in *sweeps*, which run twice per second.
+ * Derives an entity's present callers from the leases that the servers of their sockets renew. Leases are only in
+ * memory, but the set of present callers is part of the entity's log. Time is counted in sweeps, which run twice per
+ * second.
  */
 import { nominalBackoffMs } from '../../../../common/base/backoff.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'

@@ -1,7 +1,6 @@
 /**
- * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
- * renewing a *lease* for it at the entity's owner. A lease also carries the socket's current *input* for the entity's
- * game loop. A *sweep* is one run of the timer that ages the leases; see sweeper.ts.
+ * Holds the leases of the sockets that watch one entity. A lease also carries the socket's current input for the
+ * entity's game loop.
  */
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { LEASE_MS, type LeaseInput, type LeasesRequest, type RenewedLease } from '../../base/messages.js'

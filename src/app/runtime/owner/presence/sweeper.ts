@@ -1,8 +1,4 @@
-/**
- * A caller is *present* in an entity while one of its sockets watches it. The server that holds such a socket keeps
- * renewing a *lease* for it at the entity's owner. A *sweep* runs twice per second, and ends the leases that have not
- * been renewed.
- */
+/** Runs a sweep twice per second, which ends the presence leases that have not been renewed. */
 import type { AppPorts } from '../../base/ports.js'
 import { every } from '../../base/timing.js'
 

@@ -43,7 +43,7 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
  * `requested` is the revision that the operator has passed as `from`. The replay takes the state at that revision, and
  * applies the later events. If it is null, it takes the initial state, and applies all events.
  *
- * A *restore* is the exception. It replaces the state with an earlier one, and records no events from which a replay
+ * A restore is the exception. It replaces the state with an earlier one, and records no events from which a replay
  * could compute that. So if the entity was restored at revision 40, the replay starts there by default, and must not
  * start earlier.
  *

@@ -1,7 +1,6 @@
 /**
- * Watched views of an entity's durable state. A *feed* holds the current value of one watched view, for all watchers
- * that pass the same arguments. This file decides when feeds are evaluated, and `ViewWatchers` answers the long polls
- * from them.
+ * Watched views of an entity's durable state. This file decides when feeds are evaluated, and `ViewWatchers` answers
+ * the long polls from them.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,7 +1,6 @@
 /**
- * Limits the memory of a host's feeds. A *feed* holds the current value of one watched view, for all watchers that pass
- * the same arguments. A client can create many by varying the arguments, so each feed is charged to several *payers* at
- * once: the client, its network address, all visitors together, and the host.
+ * Limits the memory of a host's feeds. A client can create many by varying the arguments, so each feed is charged to
+ * several *payers* at once: the client, its network address, all visitors together, and the host.
  */
 import type { AppLimits } from '../../../model/entity/limits.js'
 import type { ViewCursor } from '../../base/messages.js'

@@ -1,13 +1,12 @@
 /**
- * A *feed* holds the current value of one watched view, for all watchers that pass the same arguments. A view that is
- * declared `perCaller` has a feed for each caller too.
+ * Holds the feeds of an entity's watched views. A view has one for each set of arguments, and if it is declared
+ * `perCaller`, for each caller too.
  *
  * Clients can multiply such feeds at will, so whoever creates one pays for its memory and CPU time. A view without
  * arguments that all callers share has only one feed. Its memory is free, and whoever changes the entity pays for
  * updating it.
  *
- * Memory is charged to *payers*, and CPU time to *accounts*. A *visitor* is an HTTP or socket client. A watcher's
- * *cursor* says who the watcher is. A *sweep* is the host's periodic maintenance.
+ * Memory is charged to payers, and CPU time to accounts. A watcher's cursor says who the watcher is.
  */
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'

@@ -1,11 +1,10 @@
 /**
- * Serves the watchers of views. A *feed* holds the current value of one watched view, for all watchers that pass the
- * same arguments. A process watches by long polling. Its poll has a *cursor* for each of its watchers, which names the
- * feed and the position of the value that the watcher has. The poll is answered as soon as any cursor is behind its
- * feed.
+ * Serves the watchers of views. A process watches by long polling. Its poll has a *cursor* for each of its watchers,
+ * which names the feed and the position of the value that the watcher has. The poll is answered as soon as any cursor
+ * is behind its feed.
  *
  * The reply has *steps* (`ViewStep`), each of which is one change of a view's value. They are unrelated to the steps of
- * entities or workflows. A *durable* view shows the entity's stored state, and a *live* view shows its game loop.
+ * entities or workflows.
  */
 import type { ErrorCode } from '../../../../common/base/errors.js'
 import type { Outcome } from '../../../model/entity/outcome.js'

@@ -97,8 +97,8 @@ async function expectNotDeployed(db: Holdfast, app: string, name: string): Promi
 }
 
 /**
- * Takes over the shard of one of the consumer's partitions by rewriting its *shard record*, on which every owner's
- * writes are conditional. Then it deletes the shard's other rows. Returns false if someone else has written the record
+ * Takes over the shard of one of the consumer's partitions by rewriting its shard record, on which every owner's writes
+ * are conditional. Then it deletes the shard's other rows. Returns false if someone else has written the record
  * meanwhile, or if the marker has changed.
  *
  * The record stays, so that the writes of earlier owners keep failing. Its `purgedRevision` also makes a new consumer

@@ -1,7 +1,6 @@
 /**
- * The items that a consumer's reader produces. A consumer handles the commits of one entity type, its *source*. Its
- * *offset* records how far it has got: a position in each shard of the source, and the cursor of its watch of the
- * store.
+ * The items that a consumer's reader produces. A consumer's *offset* records how far it has got: a position in each
+ * shard of the source, and the cursor of its watch of the store.
  */
 import type { CommitId, ShardPosition } from '../../../model/consumer/partition.js'
 import type { StoredCommit } from '../../../model/entity/commit.js'

@@ -1,15 +1,15 @@
 /**
  * Reads the commits that a consumer has to handle, and stores the offsets at which a new consumer starts.
  *
- * A *consumer* handles the commits of one entity type, its *source*. Each of its *partitions* reads some of the
- * source's shards. Its *offset* consists of a watch cursor and a *position* in each shard, which has these fields:
+ * Each partition of a consumer reads some of the source's shards. Its offset consists of a watch cursor and a position
+ * in each shard, which has these fields:
  * - `after`: all commits up to this store version (a timestamp) are consumed.
  * - `partial`: of the commits with versions in `(after, partial.upTo]`, those up to the entity `partial.id` and its
  *   `partial.revision` are consumed too, in the order of `compareCommits`.
  * - `changes`: the number of consumed *changes*, which are the commits that have events or set the state.
  *
- * Every batch of commits also rewrites the *shard record*, which counts the shard's changes. So the record's version
- * and count are the position of a consumer that has everything.
+ * Every batch of commits also rewrites the shard record, which counts the shard's changes. So the record's version and
+ * count are the position of a consumer that has everything.
  */
 import type { Change, Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,7 +1,6 @@
 /**
  * Reads the states of entities for a consumer that wants them with its commits (decision 0140). They are computed from
- * the snapshots in the entities' logs and the *deltas* (recorded state changes) of later commits, so this needs neither
- * a host nor user code.
+ * the snapshots in the entities' logs and the deltas of later commits, so this needs neither a host nor user code.
  *
  * A consumer's *position* in a shard is the store version up to which it has handled the commits. Cleanup shortens a
  * log only up to a snapshot that all consumers have passed, unless one is behind by more than its `retentionHold`. So

@@ -1,7 +1,4 @@
-/**
- * Changes an entity type's *catalog*, the stored list of its indexes, and deletes the rows of the indexes that have
- * been dropped from it.
- */
+/** Changes an entity type's catalog, and deletes the rows of the indexes that have been dropped from it. */
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { EMPTY_CATALOG, expectIndexFormat, type IndexCatalog } from '../../../model/entity/indexes/catalog.js'

@@ -70,7 +70,7 @@ export async function resolveIndex(directory: Directory, type: string, selector:
 /**
  * Returns a version at which the type's indexes show every command that has been acknowledged.
  *
- * The store is divided into *ranges*, and an index may be in another range than the entities. A commit gets its version
+ * The store is divided into ranges, and an index may be in another range than the entities. A commit gets its version
  * from the range of its entity, and the index's range may not have seen that version yet. So this asks the ranges that
  * hold the type's shards.
  */

@@ -1,11 +1,8 @@
 /**
  * Reads the progress of a consumer directly from the store, so no host is needed.
  *
- * A *consumer* handles the commits of all entities of one type, its *source*. It is divided into *partitions*, each a
- * built-in entity that reads some of the source's shards. A partition's *offset* has a *position* in each of those
- * shards. Both the shard and the position count commits in `changes`, so the *lag* is the difference.
- *
- * A *dead letter* is a commit on which the handler keeps failing. A *missed* commit was deleted before it was read.
+ * A partition's offset has a position in each shard of the source that it reads. Both the shard and the position count
+ * commits in `changes`, so the lag is the difference.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'

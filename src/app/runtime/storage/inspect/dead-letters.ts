@@ -6,8 +6,8 @@ import { type DeadLetterMessage, keys, parseIdIndexKey, shardNumber } from '../.
 import { type StoredEntityType, shardsOf } from './lists.js'
 
 /**
- * Yields the *dead letters* that the entities of a type have sent: messages that failed or were rejected, and are kept
- * for an operator. It reads the store directly, one shard (hash partition of the senders) after the other.
+ * Yields the dead letters that the entities of a type have sent: messages that failed or were rejected, and are kept
+ * for an operator. It reads the store directly, one shard after the other.
  *
  * `after` is the id of the dead letter after which to resume. Such an id contains the type and id of its sender, and so
  * tells in which shard to start.

@@ -55,7 +55,7 @@ async function countOpenRuns(db: Holdfast, type: StoredEntityType): Promise<numb
 /**
  * Counts the timers, undelivered messages and present callers (users who are connected) of a type's entities.
  *
- * Each shard has a *timer index* with one entry for every entity that has any of these. The entry only says from when
+ * Each shard has a timer index with one entry for every entity that has any of these. The entry only says from when
  * something may be due, so the entity itself has to be read. To bound the cost, only the entities with the earliest
  * entries are read.
  */

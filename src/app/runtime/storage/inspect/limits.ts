@@ -1,10 +1,8 @@
 /**
  * Reads the state of concurrency and rate limits directly from the store, so no host is needed.
  *
- * Each key of a limit (for example one tenant) is enforced by a built-in entity, its *limiter*. A workflow run asks it
- * for a *permit*, and is a *waiter* until it gets one, and then a *holder*. The front of the queue of waiters is in the
- * limiter's state. The rest, the *overflow*, has one row per waiter. A waiter's *position* is a tuple that starts with
- * its priority, and by which the queue is sorted.
+ * The front of a limiter's queue of waiters is in its state. The rest, the overflow, has one row per waiter. A waiter's
+ * position is a tuple that starts with its priority, and by which the queue is sorted.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { appLimits } from '../../../model/entity/limits.js'

@@ -1,8 +1,8 @@
 /**
  * Lists apps, their hosts and entity types, and the ids of entities, directly from the store, so no host is needed.
  *
- * The entities of a type are hashed into *shards*. Each shard has a *shard record* with its owner and its counters, and
- * built-in indexes, such as `all` and `suspended`, whose keys are `[shard, [indexName], …]`.
+ * Each shard has a shard record with its owner and its counters, and built-in indexes, such as `all` and `suspended`,
+ * whose keys are `[shard, [indexName], …]`.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { parseAppKey } from '../../../../common/base/app-keys.js'

@@ -1,7 +1,4 @@
-/**
- * Reads the *outboxes* of entities directly from the store, so no host is needed. An outbox holds the messages that an
- * entity has sent to other entities, until they are delivered.
- */
+/** Reads the outboxes of entities directly from the store, so no host is needed. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { WaitingMessage } from '../../../model/app-types.js'
 import { PendingWork } from '../../../model/entity/pending-work.js'
@@ -35,9 +32,9 @@ export async function* listWaitingMessages(
 /**
  * Yields the ids of all entities that have waiting messages, and of some that only have timers.
  *
- * No index lists the outboxes, so this uses each shard's *timer index*, which has the time from which an entity may
- * have work due. A message is due as soon as it is sent, and none was sent after the shard's last commit. So every
- * sender has an entry at or before `lastCommitAt`.
+ * No index lists the outboxes, so this uses each shard's timer index, which has the time from which an entity may have
+ * work due. A message is due as soon as it is sent, and none was sent after the shard's last commit. So every sender
+ * has an entry at or before `lastCommitAt`.
  */
 async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGenerator<string> {
   const records = await readShardRecords(db, stored)

@@ -1,9 +1,8 @@
 /**
  * Reads the end of a workflow run's output directly from the store, so no host is needed.
  *
- * The *output* is a stream of *chunks* that the run's steps write while they work, such as the tokens of a language
- * model. Each stored row has a list of *segments*. A `chunks` segment has chunks of one step. A `reset` segment voids a
- * step's earlier chunks, because the step is attempted again. A `trimmed` segment stands for deleted older output.
+ * Each stored row has a list of segments. A `chunks` segment has chunks of one step. A `reset` segment voids a step's
+ * earlier chunks, because the step is attempted again. A `trimmed` segment stands for deleted older output.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'

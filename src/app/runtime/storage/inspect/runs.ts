@@ -2,13 +2,12 @@
  * Reads, counts and searches workflow runs directly in the store. A run is an entity whose code is built in, so neither
  * a host nor the user's code is needed to load it.
  *
- * A workflow is either a *graph*, which declares all its steps at the start, or a *function*. `RunGraph` shows the
- * steps of both kinds. A function's finished steps leave the run's state, and are then only in its *journal*, which is
- * stored in separate rows. Each `continueAsNew` starts a new *round* with a new journal, and old ones are erased.
- * *Retention* is the cleanup that erases a finished run after some time.
+ * `RunGraph` shows the steps of both graphs and workflow functions. A function's finished steps leave the run's state,
+ * and are then only in its journal, which is stored in separate rows. Each `continueAsNew` starts a new round with a
+ * new journal, and old ones are erased.
  *
- * For searching, each shard of a workflow has an index of its runs by status and time. The *shard record* counts the
- * runs of each status, and buffers the newest index entries until they are written as rows.
+ * For searching, each shard of a workflow has an index of its runs by status and time. The shard record counts the runs
+ * of each status, and buffers the newest index entries until they are written as rows.
  */
 
 import { clusterIdOf } from '../../../../client/cluster-id.js'

@@ -1,10 +1,10 @@
 /**
  * Reads the steps of a workflow function in pages, because a run can have thousands.
  *
- * A step is found in one of two places. The run's state has the steps that are in progress. The *journal* has a *turn*
- * for each outcome that the function has received, with a description of the step (`shown`). A restart *withdraws*
- * turns by appending an entry. If it keeps the outcome of such a turn, the step returns to the state, and its
- * `outcomeEntry` is the index of that turn. Steps are numbered in the order in which the function asked for them.
+ * A step is found in one of two places. The run's state has the steps that are in progress. The journal has a turn for
+ * each outcome that the function has received, with a description of the step (`shown`). A restart withdraws turns by
+ * appending an entry. If it keeps the outcome of such a turn, the step returns to the state, and its `outcomeEntry` is
+ * the index of that turn. Steps are numbered in the order in which the function asked for them.
  */
 import type { Reader } from '../../../../client/transactions/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'

@@ -19,9 +19,8 @@ interface Condition {
 /**
  * The open calls of `ctx.condition(predicate)` in one execution of a workflow function.
  *
- * The function runs in *turns*: it receives the outcome of one step, and runs until it has to wait. The predicates are
- * checked whenever it comes to rest in a turn. A condition that does not hold by the end of its first turn becomes a
- * step, which gives it a timer and lets the run cancel it.
+ * The predicates are checked whenever the function comes to rest in a turn. A condition that does not hold by the end
+ * of its first turn becomes a step, which gives it a timer and lets the run cancel it.
  *
  * A condition in a *lost branch*, one that has lost its `ctx.race`, is no longer checked, and waits to be cancelled.
  */

@@ -106,7 +106,7 @@ export interface ContextTarget extends StepTarget {
   readonly publications: Publications
   readonly calledCallbacks: WeakSet<object>
   expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
-  /** Returns the position of a step among those asked for in this *turn* (since the last outcome arrived), or -1. */
+  /** Returns the position of a step among those asked for in this turn, or -1. */
   indexInTurn(name: string): number
   setHandler(spec: HandlerSpec, callbacks: Callbacks): () => void
   patched(name: string, subject: string): boolean

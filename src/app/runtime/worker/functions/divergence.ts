@@ -1,7 +1,6 @@
 /**
  * Detects and describes a *divergence*: a replay in which a workflow function does something else than its journal
- * says, usually because its code has changed. The journal is a list of *turns*. In each, the function has received the
- * outcome of one step, and has then asked for new steps or ended.
+ * says, usually because its code has changed.
  */
 import type { JournalStep, JournalTurn } from '../../../model/workflow/api/types.js'
 import { differenceInDraws } from './turn-random.js'

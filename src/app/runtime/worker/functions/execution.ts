@@ -1,17 +1,11 @@
 /**
  * Runs the code of a workflow function, and records the steps that it requests.
  *
- * - In a *turn*, the function receives the outcome of one step, and runs until it has to wait. A turn is either *live*
- *   (taken for the first time) or *replayed* from the journal, which lists the committed turns.
- * - A *round* is the part of a run between two calls of `ctx.continueAsNew`. It has its own journal and `Execution`.
- * - A *wait* is a step that only waits, such as a timer or signal. An *action* does work, such as a task or child.
+ * - A turn is either *live* (taken for the first time) or *replayed* from the journal.
  * - A *mark* is a name in a turn's `patches`. It records a live decision, so that a replay decides in the same way.
- * - A run *unwinds* after it was cancelled or has failed: the function still takes turns, so that it can clean up.
- * - A *cause* is the hash from which a step's idempotency key is derived.
  *
- * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`, and a *listener* is the step that waits for its
- * next message. An *inline step* runs its *body* on the function's own worker. A step is *open* until the function has
- * received its outcome. A *node* is a step as the run stores it.
+ * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`, and its listener waits for its next message. A
+ * step is *open* until the function has received its outcome.
  */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'

@@ -1,13 +1,12 @@
 /**
  * The job with which a worker runs a workflow function.
  *
- * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The worker *reports* its
- * turns to the host that owns the run, which commits them as the *entries* of the run's journal. *Inline steps* are
- * made by `ctx.step`, and their bodies run on this same worker. A *fault* is an error that stops the function without
- * failing its run: a misuse of `ctx`, a replay that differs from the journal, or an unexpected exception.
+ * The worker reports the function's turns to the host that owns the run, which commits them as entries of the run's
+ * journal. A *fault* is an error that stops the function without failing its run: a misuse of `ctx`, a replay that
+ * differs from the journal, or an unexpected exception.
  *
- * An *execution* is one call of the function in memory. Between jobs it is cached, which saves replaying the journal. A
- * job takes one of the worker's *slots*. The worker is *draining* while it stops, or while the app is paused.
+ * Between jobs the function's execution is cached, which saves replaying the journal. A job takes one of the worker's
+ * slots. The worker is *draining* while it stops, or while the app is paused.
  */
 import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
 import { decode, encode } from '../../../model/entity/values.js'
@@ -272,8 +271,8 @@ export class FunctionJob implements WorkerJob {
     this.#function.execution.isUnwinding = this.#work.isUnwinding
     this.#function.execution.hasNewerVersion = this.#start.hasNewerVersion
     this.#function.execution.listeners.setOpen(this.#work.listeners)
-    // Results of inline steps are delivered *early*, before the run has recorded them. But not if a signal may have
-    // come first, because only the run knows that order.
+    // Results of inline steps are delivered early, before the run has recorded them. But not if a signal may have come
+    // first, because only the run knows that order.
     const early =
       mayHaveSignals || !this.#function.takesEarlyTurns ? [] : results.flatMap(({ success }) => success ?? [])
     // Undefined stands for the first turn, which starts the function and has no outcome.

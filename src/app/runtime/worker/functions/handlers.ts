@@ -48,8 +48,7 @@ interface Registration extends Callbacks {
 }
 
 /**
- * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution of a workflow function (decision 0122). An *update* is
- * a signal whose sender gets the handler's answer.
+ * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution of a workflow function (decision 0122).
  *
  * This class knows which handlers the code has set, and calls them. Setting one is no part of the history that a replay
  * compares. `Listeners` tells the run about them.

@@ -1,7 +1,6 @@
 /**
- * *Inline steps* are the workflow steps made by `ctx.step` and `ctx.transaction`. Their bodies are closures of a
- * workflow function, so they run on the worker that has the function's job. The run lists the attempts that it wants in
- * each reply to that job.
+ * The bodies of inline steps are closures of a workflow function, so they run here, on the worker that has the
+ * function's job. The run lists the attempts that it wants in each reply to that job.
  */
 import { encode } from '../../../model/entity/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
@@ -22,7 +21,7 @@ const NO_ARGUMENTS = encode([]).slice()
 export interface InlineResult {
   /** An encoded `JobReport`. */
   readonly report: Uint8Array
-  /** Set if the attempt has succeeded. It is *early*: the function may get it before the run has recorded it. */
+  /** Set if the attempt has succeeded. It is early: the function may get it before the run has recorded it. */
   readonly success: (ReadyOutcome & { readonly isEarly: true }) | null
   /** Identifies the attempt within its run, by the numbers of its step and its job. */
   readonly key: string
@@ -37,9 +36,10 @@ export interface InlineStepsHost extends ExecutionHost {
 }
 
 /**
- * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, as it is for a task, and
- * this class stands in for its worker. Two kinds of report are sent separately, again as for a task: *notices*, such as
- * progress, and a *late* result that comes after the attempt was given up.
+ * Runs the *inline steps* of one job of a workflow function: the steps made by `ctx.step` and `ctx.transaction`. Each
+ * attempt is a `JobExecution`, as it is for a task, and this class stands in for its worker. Two kinds of report are
+ * sent separately, again as for a task: notices, such as progress, and a late result that comes after the attempt was
+ * given up.
  */
 export class InlineSteps implements ExecutionHost {
   readonly ports: ExecutionHost['ports']

@@ -1,15 +1,9 @@
 /**
- * An *execution* is one call of a workflow function, alive in a worker's memory. It advances in *turns*: in each, the
- * function receives the outcome of one step, and runs until it has to wait. The run stores the turns in its *journal*.
- *
- * This file keeps an execution in step with the journal. The function's *job* (one stretch of its work on a worker)
- * uses it in two stages:
+ * Keeps an execution of a workflow function in step with its run's journal. The function's job uses it in two stages:
  *
  * - `catchUp` replays the stored turns that the execution has not taken yet. For a new execution, that is all of them.
- * - `takeTurns` then takes *live* turns, which happen for the first time. The job sends them to the run in one message,
- *   a *report*, and the run appends them to the journal.
- *
- * An error that stops the execution is called a *fault*.
+ * - `takeTurns` then takes live turns, which happen for the first time. The job sends them to the run in one message, a
+ *   report, and the run appends them to the journal.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
@@ -147,8 +141,8 @@ export class JournaledExecution {
     if (!this.#isInputLoaded) await this.#loadInput()
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
-    // A *withdrawal* is a journal entry that takes earlier turns back, for a restart or a retry. This execution may
-    // have taken one of those turns, and cannot undo it. So a new execution replays the journal from its start.
+    // A withdrawal is a journal entry that takes earlier turns back, for a restart or a retry. This execution may have
+    // taken one of those turns, and cannot undo it. So a new execution replays the journal from its start.
     if (this.entries > 0 && missed.some(isWithdrawal)) {
       missed = await this.#read(0, entries)
       this.#execution = this.#newExecution()
@@ -202,13 +196,13 @@ export class JournaledExecution {
       if (isSignal && hasChangedInbox) break
       // The value of an outcome can be elsewhere in two ways, which are resolved one after the other.
       //
-      // First, a *spilled* value was moved from the run's state to a row of the journal. That row has to be read,
-      // unless the run has sent the value along in `encoded`. The result is `outcome`.
+      // First, a spilled value was moved from the run's state to a row of the journal. That row has to be read, unless
+      // the run has sent the value along in `encoded`. The result is `outcome`.
       const outcome =
         delivery?.isSpilled && delivery.encoded === undefined
           ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
           : delivery
-      // Second, the value may be only a reference to a *large value*, which is stored outside the journal. The function
+      // Second, the value may be only a reference to a large value, which is stored outside the journal. The function
       // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
       const signals = this.#signalsFor(delivery, inbox)

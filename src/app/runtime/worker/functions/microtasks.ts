@@ -1,5 +1,5 @@
 /**
- * Detects that a workflow function has come to rest, which ends its *turn*. That is the moment when no microtask and no
+ * Detects that a workflow function has come to rest, which ends its turn. That is the moment when no microtask and no
  * *tick* (a callback of `process.nextTick`) is left, before any timer or I/O callback can run. Streams alternate
  * between both queues, so no fixed number of passes is enough for every function, and `setImmediate` would let I/O into
  * a turn.

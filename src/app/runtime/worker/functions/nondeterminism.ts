@@ -4,7 +4,7 @@
  * a step's body, the function still asks for the same steps.
  *
  * The global functions are wrapped in proxies. A call is reported if it comes from the async context of a watched
- * function during a *turn*, which lasts from the delivery of a step's outcome until the function has to wait again.
+ * function during a turn.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import crypto from 'node:crypto'

@@ -115,9 +115,9 @@ export class OpenSteps {
    * and so will never continue. `newSteps` are those that the function has asked for since it received its last
    * outcome.
    *
-   * It is certainly a mistake if the branch awaits a new *action* (a step that does work), as after
-   * `items.forEach(async …)`. Other cases may be intended: an older step may belong to the loser of a race, and a timer
-   * or a `then` callback may implement a timeout.
+   * It is certainly a mistake if the branch awaits a new action, as after `items.forEach(async …)`. Other cases may be
+   * intended: an older step may belong to the loser of a race, and a timer or a `then` callback may implement a
+   * timeout.
    */
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
     // A promise is *awaited* if the function waits for it directly, and *observed* if any code would run with its

@@ -14,11 +14,11 @@ const HELD_BYTES_TARGET = 128 * 1024
 
 /**
  * Keeps a run's state small, by replacing the large values that its workflow function passes to steps, or ends with,
- * with references. The values themselves are stored apart, under a *scope*: a key prefix that names the run and its
- * *round* (the part of the run between two calls of `ctx.continueAsNew`).
+ * with references. The values themselves are stored apart, under a scope: a key prefix that names the run and its
+ * round.
  */
 export class OutgoingValues {
-  /** The values that must be stored before the current *turn* (the function's reaction to one outcome) is reported. */
+  /** The values that must be stored before the current turn is reported. */
   pending: PendingValue[] = []
   readonly #scope: ValueKey
   /** For each open step, the size of its arguments. They leave the run's state when the step ends. */

@@ -8,8 +8,8 @@ import { sizeOf } from '../../../model/workflow/state/sizes.js'
 
 /**
  * The values that a workflow function offers to `run.query` and `run.watch` with `ctx.publish`. Each has a getter,
- * which is called after every *turn* (the function's reaction to one outcome), and only changes are sent to the run. A
- * replay does not compare the values, so a deploy can change what a function publishes.
+ * which is called after every turn, and only changes are sent to the run. A replay does not compare the values, so a
+ * deploy can change what a function publishes.
  */
 export class Publications {
   readonly #schemas: RunSchemas | undefined

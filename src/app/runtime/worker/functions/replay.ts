@@ -1,8 +1,6 @@
 /**
- * Replays the *journal* of a workflow function, which is the stored list of its turns. In a *turn*, the function
- * receives the outcome of one step, and runs until it has to wait. A replay has no effects, because it never calls the
- * body of a step. It ends with a *fault* if the code throws, misuses `ctx`, or asks for other steps than the journal
- * has.
+ * Replays the journal of a workflow function. A replay has no effects, because it never calls the body of a step. It
+ * ends with a fault if the code throws, misuses `ctx`, or asks for other steps than the journal has.
  */
 
 import { silentLogger } from '../../../../common/base/ports.js'

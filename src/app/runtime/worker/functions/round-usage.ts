@@ -4,8 +4,8 @@ import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/rows/j
 const FLOOD = { share: 3 / 4, refusals: 100 }
 
 /**
- * How much of its *round*, the part of a run between two calls of `ctx.continueAsNew`, a workflow function has used.
- * Refused updates fill the journal too, but their senders must not be able to stop the run (decision 0227).
+ * How much of its round a workflow function has used. Refused updates fill the journal too, but their senders must not
+ * be able to stop the run (decision 0227).
  */
 export class RoundUsage {
   steps = 0

@@ -18,9 +18,9 @@ export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'en
 }
 
 /**
- * Derives the causes of the steps of one execution of a workflow function (decision 0147). A *cause* is a hash that
- * identifies a step by what it is for, and the step's idempotency key derives from it. If a run is repeated after a
- * restore from a backup, the same work must get the same cause, and different work a different one.
+ * Derives the causes of the steps of one execution of a workflow function (decision 0147). A step's idempotency key
+ * derives from its cause. If a run is repeated after a restore from a backup, the same work must get the same cause,
+ * and different work a different one.
  *
  * For most steps, the name and the arguments say what they are for. An inline step (`ctx.step`) has no arguments, and
  * its body can use any variable. So it is known to do the same work only if the function has the same *history*: the

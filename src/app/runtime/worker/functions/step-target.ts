@@ -1,6 +1,6 @@
 /**
  * The interface through which the parts of a workflow function's `ctx` ask for steps. `Execution` implements it. Steps
- * can be asked for only during a *turn*, which lasts from the delivery of an outcome until the function has to wait.
+ * can be asked for only during a turn.
  */
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
@@ -24,7 +24,7 @@ export interface StepTarget {
   readonly scopes: Scopes
   /**
    * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution stops with a
-   * *fault*, and the result is undefined. Nothing is thrown, so the function cannot catch its own misuse and go on.
+   * fault, and the result is undefined. Nothing is thrown, so the function cannot catch its own misuse and go on.
    */
   guard<T>(what: string, action: () => T): T | undefined
   /** Adds a step to the current turn. Only an inline step has a `body`. */

@@ -2,18 +2,18 @@ import { createHash } from 'node:crypto'
 import type { JournalTurn } from '../../../model/workflow/api/types.js'
 
 /**
- * The journal stores a list of *marks* with each turn, in its field `patches`. A turn that has drawn values has the
- * mark `#random:SEED:COUNT`. It cannot be confused with a name from `ctx.patched`, because those cannot contain "#".
+ * The journal stores a list of marks with each turn, in its field `patches`. A turn that has drawn values has the mark
+ * `#random:SEED:COUNT`. It cannot be confused with a name from `ctx.patched`, because those cannot contain "#".
  */
 const MARK_PREFIX = '#random:'
 
 type Marks = JournalTurn['patches']
 
 /**
- * The values of `ctx.random` and `ctx.uuid` in one *turn* of a workflow function, which is its reaction to one outcome
- * (decision 0125). Each value is a hash of a seed and a counter. The seed is stored with the turn, so a replay draws
- * the same values. A new seed is a hash of all that the function has received, so even a turn that was lost in a
- * restore from a backup draws the same values when it is taken again.
+ * The values of `ctx.random` and `ctx.uuid` in one turn of a workflow function (decision 0125). Each value is a hash of
+ * a seed and a counter. The seed is stored with the turn, so a replay draws the same values. A new seed is a hash of
+ * all that the function has received, so even a turn that was lost in a restore from a backup draws the same values
+ * when it is taken again.
  */
 export class TurnRandom {
   readonly #marks: string[]
