@@ -1,12 +1,11 @@
 /**
  * Decides whether one request, over HTTP or a socket, may proceed. It is checked in this order:
  * - The *guard* of a gateway with TLS checks the client's permissions in the cluster.
- * - The app's `authenticate` hook names the *caller*, and the request's *ticket* charges that caller's quotas.
+ * - The app's `authenticate` hook names the caller, and the request's ticket charges that caller's quotas.
  * - The *rules* of the exposure (one call of `expose`) decide on the action: `authorize`, and for runs also
  *   `sharedWith` and `authorizeId`.
  *
- * A *stream* is a request that stays open, such as a watch, and is checked again periodically. A *feed* is one view
- * with one set of arguments, which the entity's host computes once for all its watchers.
+ * A *stream* is a request that stays open, such as a watch, and is checked again periodically.
  */
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'

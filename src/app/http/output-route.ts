@@ -1,7 +1,6 @@
 /**
- * Serves a run's output as server-sent events. The output consists of the *chunks* that its steps write with
- * `ctx.write`, and of other events such as the start of a child run. `links` is the path from the authorized run to the
- * descendant whose output is read, and is empty for the run itself.
+ * Serves a run's output as server-sent events. `links` is the path from the authorized run to the descendant whose
+ * output is read, and is empty for the run itself.
  */
 import { valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'

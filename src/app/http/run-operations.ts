@@ -1,7 +1,6 @@
 /**
  * How clients start runs, and send them signals and updates. HTTP routes and sockets share this, and differ only in
- * their formats. An *update* is a message whose sender waits for the answer of its handler. `access.change` authorizes
- * an action, makes the given call, and audits it.
+ * their formats. `access.change` authorizes an action, makes the given call, and audits it.
  */
 
 import { invalidArgument } from '../../common/base/arguments.js'

@@ -1,7 +1,6 @@
 /**
  * The HTTP routes of workflows and functions, under `/-/runs/NAME`. In each, `access.admit` authenticates the caller
- * and returns the body. A *repair* is an operation by which an operator intervenes in a run, such as `retry` or
- * `cancel`.
+ * and returns the body.
  *
  * A `RunContext` describes both the request and the exposed workflow, so some calls pass it for both parameters.
  */

@@ -1,7 +1,6 @@
 /**
- * Turns a client's request for a *list* into a query of an index. A list is the part of an index whose leading fields
- * equal a *prefix*, which the app may compute from the caller, as it may the *bounds* of the next field. HTTP routes and
- * sockets share this (decision 0139).
+ * Turns a client's request for a list into a query of an index. The app may compute the list's prefix and bounds from
+ * the caller. HTTP routes and sockets share this (decision 0139).
  */
 
 import { onAbort } from '../../../common/base/abort.js'

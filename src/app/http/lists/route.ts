@@ -1,7 +1,4 @@
-/**
- * The HTTP route of a *list* (an exposed part of an index). It returns one page, or streams the list's
- * first pages as server-sent events.
- */
+/** The HTTP route of a list. It returns one page, or streams the list's first pages as server-sent events. */
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'

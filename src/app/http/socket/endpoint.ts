@@ -1,8 +1,8 @@
 /**
  * An *endpoint* is to a socket what a route is to HTTP. This file has its type, and reads the fields of a request.
  *
- * A *change* is a request with an effect, such as a command. It carries an idempotency key of the form `text@time`,
- * where the time says how far back an entity must look for an earlier attempt.
+ * A change, such as a command, carries an idempotency key of the form `text@time`, where the time says how far back an
+ * entity must look for an earlier attempt.
  */
 import type { AppVerb } from '../../../common/access/permissions.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
@@ -30,7 +30,7 @@ export interface Endpoint {
   readonly rules: AccessRules
   /** A change waits for the one that it names as its predecessor. */
   readonly isChange?: boolean
-  /** The request is a watch of an entity that tracks *presence*: the set of callers who are watching it. */
+  /** The request is a watch of an entity that tracks presence. */
   readonly makesPresent?: boolean
   /** Gets a request that has been admitted, and returns its reply. */
   serve(request: SocketRequest): Promise<unknown>

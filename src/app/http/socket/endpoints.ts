@@ -1,9 +1,6 @@
 /**
- * Builds the table of *endpoints* (the kinds of request that a socket accepts) from what the app exposes, and serves
- * the endpoints of entities. Each passes the same checks as its HTTP route.
- *
- * A *live* view shows an entity's second, real-time state, which callers steer with their *input*. *Presence* is the
- * set of callers who watch an entity.
+ * Builds the table of endpoints from what the app exposes, and serves the endpoints of entities. Each passes the same
+ * checks as its HTTP route.
  */
 
 import type { RequestFields } from '../../../browser/protocol.js'

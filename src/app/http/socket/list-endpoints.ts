@@ -1,6 +1,6 @@
 /**
- * The socket requests that read a page of a *list*, which is an exposed part of an index, or watch the list. The *extent*
- * of a watch says how far the client has loaded the list. The client replaces it with `set` messages.
+ * The socket requests that read a page of a list, or watch the list. The *extent* of a watch says how far the client
+ * has loaded the list. The client replaces it with `set` messages.
  */
 import type { ListExtent } from '../../../browser/protocol.js'
 import { invalidArgument } from '../../../common/base/arguments.js'

@@ -1,7 +1,7 @@
 /**
- * *Presence* is the set of callers who watch an entity. For each entity that a socket watches, the server holds a
- * *lease*, which it renews at the entity's host while the client responds. The lease also carries the caller's *input*,
- * which steers the entity's real-time state.
+ * Makes a socket's caller present in the entities that it watches. For each of them, the server holds a lease, which it
+ * renews at the entity's host while the client responds. The lease also carries the caller's input, which steers the
+ * entity's real-time state.
  *
  * The session calls `expect` when a watch arrives, and `hold` once that watch has passed all checks.
  */

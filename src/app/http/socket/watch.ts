@@ -1,7 +1,6 @@
 /**
- * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or *edits*
- * to the previous one, as JSON text. A *live* view shows an entity's real-time state, which changes many times a
- * second.
+ * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or edits
+ * to the previous one, as JSON text.
  */
 import { MissingEntityError } from '../../model/entity/outcome.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
