@@ -1,5 +1,5 @@
 /**
- * The public types for reading and maintaining an *index*, which finds the entities of a type by fields of their state.
+ * The public types for reading and maintaining an index, which finds the entities of a type by fields of their state.
  */
 import type { RowPage, RowQuery } from '../../client/tables/types.js'
 import type { Duration } from '../../common/base/duration.js'

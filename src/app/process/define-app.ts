@@ -1,7 +1,4 @@
-/**
- * `defineApp`, which validates the settings of an app that is deployed with `holdfast deploy`. A *host* is one process
- * of such an app, and a *release* is one deployed version of its code.
- */
+/** `defineApp`, which validates the settings of an app that is deployed with `holdfast deploy`. */
 import type { Holdfast } from '../../client/types.js'
 import { isDeclarable } from '../../common/access/grants.js'
 import {

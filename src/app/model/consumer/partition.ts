@@ -1,14 +1,12 @@
 /**
- * The state of one partition of a consumer. A *consumer* passes the commits of all entities of one type, its *source*,
- * to a handler. It is divided into *partitions*, each of which reads a contiguous slice of the source's shards.
+ * The state of one consumer partition, which reads a contiguous slice of the source's shards.
  *
  * Each partition is a built-in entity, alone in its own shard, whose state has its *offset*: how far it has read. The
  * new offset and the handler's rows and messages are therefore written in one fenced commit, which makes them
  * exactly-once.
  *
  * A commit that the handler keeps failing on is *dead-lettered*: copied to a row and retried later, while the later
- * commits of its entity queue behind it. A commit is *missed* if it was deleted before the consumer read it. A
- * *version* is the store's timestamp of a write, and a *revision* is the number of a commit in its entity's log.
+ * commits of its entity queue behind it. A commit is *missed* if it was deleted before the consumer read it.
  */
 import { expectArgument } from '../../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'

@@ -1,5 +1,5 @@
 /**
- * The messages between a run and a *limiter*, the built-in entity that enforces one key of one limit (decision 0090).
+ * The messages between a run and a limiter (decision 0090).
  *
  * The run sends `acquire`. The reply either grants the permit, or gives the request's position in the queue, and the
  * limiter later sends `permitGranted`. The run sends `start` once the work has begun, if the limit has a rate, and
@@ -8,9 +8,6 @@
  *
  * Every message is repeated if its outcome is unknown. That is harmless, because a run never reuses the name of a
  * permit, and answers the grant of one that it has released with `false`, which frees it.
- *
- * A *permit* is the permission to start one piece of work. A request that has one is a *holder*, and one in the queue
- * is a *waiter*.
  */
 import { hash } from '../entity/rows.js'
 import { command, defineCommands } from '../entity/typed-commands.js'

@@ -6,7 +6,7 @@
  * hash of the fairness key. Serving positions in ascending order is therefore round-robin, and one ordered scan reads
  * the queue.
  *
- * The front of the queue is in the limiter's state. The rest *overflows* into one row per waiter, and `LimiterDriver`
+ * The front of the queue is in the limiter's state. The rest overflows into one row per waiter, and `LimiterDriver`
  * moves it to the front in pages.
  */
 import { type EntityKey, hash, keys, type RowWrite } from '../entity/rows.js'

@@ -1,10 +1,8 @@
 /**
- * The state and the events of a *limiter*, the built-in entity that enforces one key of one limit. limiter.ts decides
- * which events to emit.
+ * The state and the events of a limiter. limiter.ts decides which events to emit.
  *
- * A *permit* is the permission to start one piece of work. A *holder* has one, and a *waiter* is queued for one. The
- * concurrency bounds the number of holders. The rate bounds the *starts* of work in a sliding window, its *period*.
- * Only the *front* of the queue is in this state, and the other waiters are in rows.
+ * The concurrency bounds the number of holders. The rate bounds the starts of work in a sliding window, its period.
+ * Only the front of the queue is in this state, and the other waiters are in rows.
  */
 import { encode } from '../entity/values.js'
 import { HOLDERS_MAX, type LimitSettings } from './protocol.js'

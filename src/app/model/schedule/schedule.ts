@@ -1,6 +1,6 @@
 /**
- * Defines `schedule`, validates its options, and finds the schedules among a host's definitions. An *occurrence* is one
- * of the times of a cron pattern. scheduler.ts starts the runs.
+ * Defines `schedule`, validates its options, and finds the schedules among a host's definitions. scheduler.ts starts
+ * the runs.
  */
 import {
   expectArgument,

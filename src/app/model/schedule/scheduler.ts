@@ -1,7 +1,7 @@
 /**
  * The built-in entity that holds all schedules of an app, and is the parent of their runs (decision 0066).
  *
- * Each schedule has a timer `due:<name>` for its next *occurrence*, whose handler starts a run. The run reports its end
+ * Each schedule has a timer `due:<name>` for its next occurrence, whose handler starts a run. The run reports its end
  * with `childEnded`, as any child does.
  *
  * Hosts register their schedules when they start. A host of a deployed app has the *generation* of its deploy, a number

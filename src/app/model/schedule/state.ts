@@ -1,8 +1,7 @@
 /**
  * The state and events of an app's scheduler. The limits keep that state within one row.
  *
- * The *scheduler* is the built-in entity that holds all schedules of the app. An *occurrence* is a time at which a
- * schedule is due, and is either skipped, or queued and then started.
+ * The *scheduler* is the built-in entity that holds all schedules of the app.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { RejectedError } from '../entity/outcome.js'
@@ -18,7 +17,7 @@ export const ERROR_LENGTH_MAX = 300
 
 export interface SchedulerState {
   /**
-   * The *generation*, or rising number, of the last deploy whose schedules were stored. It is 0 if the app was never
+   * The generation, or rising number, of the last deploy whose schedules were stored. It is 0 if the app was never
    * deployed.
    */
   generation: number

@@ -1,4 +1,4 @@
-/** The public types of schedules. A schedule starts a run at each *occurrence*, or time, of a cron pattern. */
+/** The public types of schedules. A schedule starts a run at each occurrence, or time, of a cron pattern. */
 import type { Priority } from '../limit/types.js'
 import type { Labels, RunStatus } from '../workflow/api/types.js'
 

@@ -1,4 +1,4 @@
-/** Exports a host's metrics to Prometheus. A *gauge* is computed at each scrape, from memory or from the store. */
+/** Exports a host's metrics to Prometheus. A gauge is computed at each scrape, from memory or from the store. */
 
 import { Counter, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
 import type { Clock } from '../../../common/base/ports.js'

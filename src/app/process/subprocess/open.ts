@@ -1,4 +1,4 @@
-/** Sets up the subprocesses for a host's *isolated* tasks, which are those that must not share the host's process. */
+/** Sets up the subprocesses for a host's isolated tasks, which are those that must not share the host's process. */
 import { pathToFileURL } from 'node:url'
 import { connectionOf } from '../../../client/connections.js'
 import type { Holdfast } from '../../../client/types.js'

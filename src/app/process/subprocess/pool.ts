@@ -1,7 +1,6 @@
 /**
  * Runs the attempts of *isolated* tasks in subprocesses, which can be killed at a time or memory limit, and keeps idle
- * subprocesses for reuse. A deployed host also isolates *suspects*: ordinary tasks that were lost with their host
- * repeatedly, and may be what crashes it.
+ * subprocesses for reuse. A deployed host also isolates suspects, which may be what crashes it.
  */
 import { AsyncResource } from 'node:async_hooks'
 import { availableParallelism } from 'node:os'
