@@ -42,7 +42,8 @@ export async function uncheckedRunsWarnings(context: DeployContext, { tasks }: M
   const names = functionsIn(tasks.map(({ id }) => id).filter((id) => required.includes(id))).map(({ name }) => name)
   if (names.length === 0) return []
   const check = `the open runs of ${[...new Set(names)].join(', ')} are replayed in the background`
-  const outcome = 'which heals those that this release can continue, and marks the others as diverged'
+  const outcome =
+    'which heals those that this release can continue, and marks the others as diverged until the release that they need is active again'
   return [`${check}, ${outcome}; see \`holdfast workflow count --app ${context.app}\``]
 }
 

@@ -6,8 +6,9 @@
 import { maskSecrets } from '../../app/model/entity/masking.js'
 import { RejectedError } from '../../app/model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../app/model/entity/rows.js'
-import { type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
+import { functionTaskId, type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/api/types.js'
+import { workflowOf } from '../../app/model/workflow/definitions/definition.js'
 import { storedValuesOf } from '../../app/model/workflow/jobs/function-work.js'
 import { queuedAddressesOf } from '../../app/model/workflow/reducers/inbox.js'
 import { skipOtherFormat } from '../../app/model/workflow/rows/run-format.js'
@@ -23,7 +24,7 @@ import { openJournal } from '../../app/runtime/storage/inspect/functions.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns, readRun } from '../../app/runtime/storage/inspect/runs.js'
 import { differenceIn } from '../../app/runtime/worker/functions/divergence.js'
-import { findMissingKey } from '../../app/runtime/worker/functions/missing-keys.js'
+import { findMissingKey, findMissingKeyAfterMigration } from '../../app/runtime/worker/functions/missing-keys.js'
 import { callFor, replay } from '../../app/runtime/worker/functions/replay.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
@@ -66,6 +67,8 @@ export function replayOpenRuns(context: Context, modules: readonly object[], req
 class ReplayCheck {
   readonly #context: Context
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
+  /** The newest function that can take over the runs of each older version, by that version's task id. */
+  readonly #successors = new Map<string, TaskDefinition>()
   readonly #startedMs: number
   readonly #diverged: DivergedRun[] = []
   #open = 0
@@ -75,6 +78,12 @@ class ReplayCheck {
   constructor(context: Context, tasks: ReadonlyMap<string, TaskDefinition>) {
     this.#context = context
     this.#tasks = tasks
+    const functions = [...tasks.values()].filter(({ isDurable }) => isDurable)
+    for (const task of functions.sort((a, b) => workflowOf(a).workflowVersion - workflowOf(b).workflowVersion)) {
+      const { type, workflowVersion } = workflowOf(task)
+      for (let old = task.inputMigrations!.oldestVersion; old < workflowVersion; old++)
+        this.#successors.set(functionTaskId(type, old), task)
+    }
     this.#startedMs = context.clock.monotonicMs()
   }
 
@@ -90,11 +99,13 @@ class ReplayCheck {
     return { open: Math.max(this.#open, checked), checked, diverged: this.#diverged, ...unlisted }
   }
 
-  /** A run that is pinned to a version which the release lacks stays on its earlier release, and so does not count. */
+  /** A run whose version the release neither has nor migrates stays on its earlier release, and so does not count. */
   async #list(workflow: StoredEntityType, request: ReplayRequest): Promise<OpenRun[]> {
     const { db } = this.#context
     const { requiredTasks } = await countRuns(db, workflow)
-    const hosted = Object.entries(requiredTasks).filter(([id]) => this.#tasks.get(id)?.isDurable)
+    const hosted = Object.entries(requiredTasks).filter(
+      ([id]) => this.#tasks.get(id)?.isDurable || this.#successors.has(id),
+    )
     for (const [, runs] of hosted) this.#open += runs
     if (hosted.length === 0) return []
     const ids =
@@ -136,16 +147,16 @@ class ReplayCheck {
       const run = await readRun(this.#context.db, key).catch(skipOtherFormat)
       // The function of a stopping run takes no further turn.
       if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return
-      const task = this.#tasks.get(functionNodeOf(run).spec.target)
-      if (task === undefined || !isWanted(run)) return
-      await this.#replay(key, run, task)
+      const { target } = functionNodeOf(run).spec
+      if (!(this.#tasks.has(target) || this.#successors.has(target)) || !isWanted(run)) return
+      await this.#replay(key, run, target)
       this.#checked++
     } catch (error) {
       if (error !== OUT_OF_TIME && !isGone(error)) throw error
     }
   }
 
-  async #replay(key: EntityKey, run: FunctionRun, task: TaskDefinition): Promise<void> {
+  async #replay(key: EntityKey, run: FunctionRun, taskId: string): Promise<void> {
     const { db } = this.#context
     const { journal, load } = await openJournal(db, key, run)
     await this.#pause()
@@ -153,11 +164,19 @@ class ReplayCheck {
       await this.#pause()
       return { ...outcome, value: await load(outcome.value) }
     }
-    const { turns } = journal
-    const call = { ...callFor(task, journal), loadOutcome }
-    const { fault } = await replay(call, turns, this.#pause)
-    const problem = fault === null ? findMissingKey(call, turns, storedValuesOf(run)) : differenceIn(fault)
-    if (problem === undefined) return
+    const { turns, version, inputVersion = version } = journal
+    const task = this.#tasks.get(taskId)
+    const successor = this.#successors.get(taskId)
+    const call = task && { ...callFor(task, journal), loadOutcome }
+    const fault = call === undefined ? null : (await replay(call, turns, this.#pause)).fault
+    const problems = [
+      fault && differenceIn(fault),
+      call && findMissingKey(call, turns, storedValuesOf(run)),
+      // The input of this round stands in for what the run will pass on.
+      successor && findMissingKeyAfterMigration(callFor(successor, { ...journal, inputVersion })),
+    ]
+    const problem = problems.filter(Boolean).join('. Also, ')
+    if (problem === '') return
     const difference = maskSecrets(problem).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
     const wasBroken = run.status === 'stuck' || functionNodeOf(run).error !== null
     this.#report({

@@ -237,6 +237,15 @@ describe('a release with other schemas', () => {
       expect(await errorOf(platform.deploy(planOf(options, 'renamed')))).toMatch(/breaks 1/)
     }))
 
+  it('is refused until its migration sets a new field', () =>
+    withPlan(planOf({ input: z.object({}) }), async (platform) => {
+      const input = z.object({ seats: z.number().default(1) })
+      const deploy = (migrate: (old: object) => object) =>
+        platform.deploy(planOf({ version: 2, input, migrations: { 1: migrate } }))
+      expect(await errorOf(deploy((old) => old))).toMatch(/the migrated input lacks seats/)
+      expect((await deploy((old) => ({ ...old, seats: 1 }))).warnings).toEqual([])
+    }))
+
   it('leaves the signal of a sleeping run to the release with its version', () =>
     withPlan(planOf({ signals }), async (platform, run) => {
       await platform.deploy(planOf({ version: 2, signals: { tip: z.object({ amount: z.number() }) } }))

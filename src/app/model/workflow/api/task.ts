@@ -205,9 +205,13 @@ function taskOf(definition: TaskDefinition & AnyTask): Task {
  * name with a task, and can replace one in a deploy.
  */
 export function functionTask(name: string, options: TaskOptions, handler: Handler): TaskDefinition {
-  const id = `${name}()@${options.version}`
+  const id = functionTaskId(name, options.version ?? 1)
   const definition = taskDefinitionOf(id, { ...options, maxAttempts: FUNCTION_ATTEMPTS_MAX }, handler)
   return Object.assign(definition, { isDurable: true as const, [TASK_BRAND]: COPY_VERSION })
+}
+
+export function functionTaskId(name: string, version: number): string {
+  return `${name}()@${version}`
 }
 
 /**

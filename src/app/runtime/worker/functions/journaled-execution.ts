@@ -28,6 +28,7 @@ import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { isCancellation, isProgrammingError } from './handlers.js'
+import { findMissingKeyAfterMigration } from './missing-keys.js'
 import { findSuspicions, mayReplayOtherwise, repairOf, replay, replayTurns, verifyEnding } from './replay.js'
 import type { DeliveredOutcome } from './step-causes.js'
 
@@ -216,6 +217,7 @@ export class JournaledExecution {
       if (this.isSpoiled) break
       if (actions === undefined || execution.fault !== null) break
       this.#unclaimed.clear()
+      if (delivery === undefined && this.#call.inputVersion !== undefined) await this.#checkMigratedInput(actions)
       const at = execution.nowMs
       taken.push({ at, actions, outcome })
       if (actions.ending !== undefined && !(await this.#checkEnding(taken))) break
@@ -279,6 +281,11 @@ export class JournaledExecution {
   async readPublished(): Promise<PublishedValue[]> {
     const values = await this.#runUserCode(async () => this.#execution.publications.takeChanges())
     return this.#execution.fault === null ? (values ?? []) : []
+  }
+
+  async #checkMigratedInput(firstTurn: TurnActions): Promise<void> {
+    const warning = await this.#runUserCode(async () => findMissingKeyAfterMigration(this.#call))
+    if (warning !== undefined) firstTurn.warnings = [...(firstTurn.warnings ?? []), warning]
   }
 
   /** Returns the signals that a new handler may take in this delivery's turn. */

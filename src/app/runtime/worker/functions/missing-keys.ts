@@ -16,8 +16,9 @@ import { type FunctionCall, inputOf } from './execution.js'
 type Path = readonly PropertyKey[]
 
 const ADVICE = 'a schema does not run again for open runs, so make the field optional, or raise the version'
+const MIGRATION_ADVICE = 'no schema parses the result of a migration, so the migration must set that field'
 
-/** Describes the first such value, if there is one. The code must be able to replay `turns`. */
+/** Describes the first such value, if there is one. */
 export function findMissingKey(
   call: FunctionCall,
   turns: readonly JournalTurn[],
@@ -33,13 +34,28 @@ export function findMissingKey(
   return undefined
 }
 
+/** Like `findMissingKey`, for an input that the call's migrations convert. */
+export function findMissingKeyAfterMigration(call: FunctionCall): string | undefined {
+  const path = missingInInput(call, undefined)
+  return path && `the migrated input lacks ${path.join('.')}, which its schema has; ${MIGRATION_ADVICE}`
+}
+
 function missingInInput(call: FunctionCall, sent: StoredValues['sentInput']): Path | undefined {
   const schema = call.schemas?.input
-  const input = inputOf(call)
+  const input = tryInputOf(call)
   const ofSent = sent === undefined || isLargeValue(sent[0]) ? undefined : keysFor(schema, sent[0])
   // A later round may have another shape than the first. That the schema rejects a parsed value means nothing.
   const { given } = ofSent === undefined || call.isContinued ? keysFor(schema, input) : ofSent
   return [...given, ...(ofSent?.required ?? [])].find((path) => lacks(input, path))
+}
+
+/** A migration that throws stops its run visibly, and so needs no report. */
+function tryInputOf(call: FunctionCall): unknown {
+  try {
+    return inputOf(call)
+  } catch {
+    return undefined
+  }
 }
 
 function receivedMessagesOf(turns: readonly JournalTurn[]): StoredValues['queued'] {

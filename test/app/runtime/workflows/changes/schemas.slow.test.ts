@@ -174,6 +174,12 @@ describe('a run that continues as new', () => {
       },
     ))
 
+  it('gets a warning if its migration leaves out a new field', () =>
+    withNewVersion({ version: 2, migrations: { 1: double } }, async (run) => {
+      await run.result()
+      expect(String((await run.graph()).warnings)).toMatch(/the migrated input lacks seats/)
+    }))
+
   it('needs its migration for as long as the round lasts', () =>
     withNewVersion(
       { version: 2, migrations: { 1: addSeats } },
