@@ -4,6 +4,7 @@
  * A *host* is a process that runs entities, workflows, tasks or consumers. Any other process only calls them. The
  * *gateway* is the app's own HTTP server. A *runner* is the process that starts the hosts of deployed apps.
  */
+
 import { randomInt, randomUUID } from 'node:crypto'
 import { connectionOf } from '../../client/connections.js'
 import { realClock } from '../../client/real-ports.js'
@@ -37,6 +38,7 @@ import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
 import { OwnedWorkflows } from '../model/workflow/api/owned-workflows.js'
 import { tasksIn } from '../model/workflow/api/task.js'
+import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Assignment } from '../runtime/base/ports.js'
 import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
@@ -304,6 +306,7 @@ export async function startApp(
     versions: connectionOf(db).core,
     user: security.user,
     clock: realClock,
+    scheduler: new HostScheduler(realClock),
     random,
     network,
     userCode,

@@ -351,6 +351,8 @@ export interface Failure {
   readonly mayHaveRun?: true
   /** Only the first call is refused, and not just briefly. It should fail, so that the calls behind it can run. */
   readonly failsFirstCall?: true
+  /** The request has waited too long for a busy host, which has not begun it. */
+  readonly isShed?: true
   /** Only hosts with at least this definition version can serve the shard. */
   readonly schemaVersion?: number
 }
@@ -417,6 +419,27 @@ export function overloaded(type: string): Failure {
     code: 'OVERLOADED',
     message: `the host of this ${type} has too many waiting requests; retry later, or add hosts`,
   })
+}
+
+export const SHED: Failure = {
+  type: 'failure',
+  code: 'OVERLOADED',
+  message: 'the app has more requests than it can serve; retry later',
+  isShed: true,
+}
+
+export function isMessage(request: HostRequest): boolean {
+  return request.op === 'calls' && request.senderOutboxBytes !== undefined
+}
+
+/** Returns whose turn a request takes in the scheduler. The app's own code counts as one client for each type. */
+export function clientOf(request: CallsRequest | QueryRequest): string {
+  const sender = request.op === 'calls' ? request.calls[0] : request
+  return sender?.visitor ? visitorKey(sender.caller, sender.visitor[0]) : `type ${request.type}`
+}
+
+export function visitorKey(caller: string | null, network: string): string {
+  return caller === null ? `network ${network}` : `caller ${caller}`
 }
 
 /** The estimated size of an item's fixed fields, excluding names and payloads. */

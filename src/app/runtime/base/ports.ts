@@ -5,6 +5,7 @@
  * *runner* process starts it, following a stored *plan* that lists the hosts that the app should have). The *watchdog*
  * is a thread that kills a host whose event loop is blocked, after recording which user code was running.
  */
+
 import type { ClientCore } from '../../../client/core.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { Principal } from '../../../common/access/principal.js'
@@ -14,6 +15,7 @@ import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/view.js'
 import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { AsyncContext } from '../../model/workflow/api/task.js'
+import type { HostScheduler } from './host-scheduler.js'
 import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
 import type { Tracer } from './tracing.js'
@@ -119,6 +121,8 @@ export interface AppPorts {
   /** The user that `db` is authenticated as. Undefined without TLS, or if the user has the app's host permission. */
   readonly user?: string | undefined
   readonly clock: Clock
+  /** Decides when work gets the event loop. The HTTP services of the app share it. */
+  readonly scheduler: HostScheduler
   /** Also generates host names and call ids, so no two processes may get the same sequence. */
   readonly random: Random
   readonly network: HostNetwork

@@ -5,7 +5,6 @@ import { messageOf } from '../../model/entity/outcome.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { TimeSlice } from '../base/time-slice.js'
 import { coalesced, every } from '../base/timing.js'
 import { PartitionDriver } from '../drivers/consumers/driver.js'
 import { LimiterDriver } from '../drivers/limits/driver.js'
@@ -75,7 +74,6 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly ports: AppPorts
   readonly router: Router
   readonly load = { bytes: 0, watchers: 0, viewBytes: 0, reads: 0, idFilterBytes: 0 }
-  readonly slice: TimeSlice
   readonly shards = new Set<Shard>()
   readonly memory: MemoryManager
   readonly blockingHandlers: BlockingHandlers
@@ -124,7 +122,6 @@ export class ShardOwner implements LocalHost, ShardHost {
     void this.blockingHandlers.refresh()
     this.buildPacer = new BuildPacer(ports.clock, () => this.requestsServed)
     this.#lists = new ListService(this)
-    this.slice = new TimeSlice(ports.clock)
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
       const slots = Array.from({ length: definition.shards }, (_, index): ShardSlot => {

@@ -123,6 +123,9 @@ export class Activation implements ActiveEntity {
   /** Whether `MemoryManager` keeps the state decoded. If not, `uses` counts the ticks that used it since the last sweep. */
   staysUnpacked = false
   uses = 0
+  /** The number of requests that wait for the scheduler. */
+  queuedRequests = 0
+  #hasQueuedTimers = false
   #phase: Phase = { kind: 'loading', waiting: [], isRetry: false }
   readonly #entries: EntityEntries
   /** The first successful load creates it. It outlasts reloads, as do the following parts. */
@@ -179,6 +182,7 @@ export class Activation implements ActiveEntity {
   /** Whether the entity has no work in progress. It may have watchers. */
   get isSettled(): boolean {
     if (this.isLoading || this.#locks !== null || !this.#entries.isCommitted) return false
+    if (this.queuedRequests > 0 || this.#hasQueuedTimers) return false
     if (this.#deduplicator?.isSearching || this.#outbox?.isSending) return false
     const { machine } = this
     return machine === null || (machine.revision === this.committed && machine.pending.present.size === 0)
@@ -298,6 +302,22 @@ export class Activation implements ActiveEntity {
 
   /** Runs the presence handlers and timers that are due, sends pending messages, and sets the alarm for the next work. */
   processPendingWork(): void {
+    const firstDueMs = this.machine?.pending.timers.firstDueMs ?? Number.POSITIVE_INFINITY
+    const hasDueTimers = Number.isFinite(firstDueMs) && firstDueMs <= this.shard.nowMs()
+    if (!hasDueTimers) return this.#processNow()
+    if (this.#hasQueuedTimers) return
+    this.#hasQueuedTimers = true
+    this.shard.inBackground('timers', () => this.fireQueuedTimers())
+  }
+
+  /** Fires the timers that wait for the scheduler. A request does this first, so that it does not overtake them. */
+  fireQueuedTimers(): void {
+    if (!this.#hasQueuedTimers) return
+    this.#hasQueuedTimers = false
+    this.#processNow()
+  }
+
+  #processNow(): void {
     const { shard } = this
     if (shard.phase !== 'owned') return
     if (shard.isPaused) return this.#setAlarm(this.#outbox?.deliverWhilePaused() ?? Number.POSITIVE_INFINITY)

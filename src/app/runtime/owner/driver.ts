@@ -37,6 +37,8 @@ export interface ShardDriver<Entity> {
   /** Whether an unused entity is evicted at the next sweep, instead of after the idle timeout. */
   isDormant?(machine: EntityMachine): boolean
 
+  /** Whether the request starts a run, which is background work. */
+  isStart?(request: HostRequest): boolean
   /** Whether the request must be refused with OVERLOADED. */
   isOverloadedBy?(request: HostRequest): boolean
   /** Serves a request that only workflow runs understand. The entity is loaded. */

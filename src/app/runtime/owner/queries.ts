@@ -22,8 +22,8 @@ export function serveQuery(
 ): void {
   const { shard, guard } = activation
   const { revision, limits } = machine
-  const { load, slice, cpuQuotas } = shard.host
-  if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(request.type))
+  const { load, cpuQuotas } = shard.host
+  if (limits.exceeds('hostBytesMax', load.viewBytes)) return respond(overloaded(request.type))
 
   const accounts = cpuAccountsOf(request.caller, request.visitor)
   const evaluate = () => guard.runView(request, (call) => machine.view(call))

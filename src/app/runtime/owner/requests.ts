@@ -1,12 +1,17 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import {
+  type CallsRequest,
+  clientOf,
   DONE,
   type EventsRequest,
   failure,
   type HostRequest,
+  isMessage,
+  type QueryRequest,
   type Respond,
   type RunRequest,
+  SHED,
   unavailable,
   type WatchRequest,
 } from '../base/messages.js'
@@ -26,13 +31,11 @@ export function serveRequest(activation: Activation, request: HostRequest, respo
   // Leases are not stored, so they need not wait for a load.
   if (request.op === 'leases') return respond(activation.presence?.serve(request) ?? DONE)
   if (activation.isLoading) return activation.whenLoaded(() => serveRequest(activation, request, respond))
-  const { machine, shard } = activation
+  const { shard } = activation
   switch (request.op) {
     case 'calls':
-      return serveCalls(activation, request, respond)
     case 'query':
-      if (machine === null) return activation.respondWithLoadFailure(respond)
-      return serveQuery(activation, machine, request, respond)
+      return schedule(activation, request, respond)
     case 'state':
       return serveStateAt(activation, request.revision, respond)
     case 'events':
@@ -65,6 +68,41 @@ export function serveRequest(activation: Activation, request: HostRequest, respo
     default:
       return assertNever(request)
   }
+}
+
+/** Messages and the starts of runs are background work. Other calls, and queries, come before it. */
+function schedule(activation: Activation, request: CallsRequest | QueryRequest, respond: Respond): void {
+  const { shard } = activation
+  const { scheduler } = shard.host.ports
+  const run = () => {
+    activation.queuedRequests--
+    try {
+      serveScheduled(activation, request, respond)
+    } catch (error) {
+      shard.end(error)
+    }
+  }
+  const refuse = () => {
+    activation.queuedRequests--
+    respond(SHED)
+  }
+  activation.queuedRequests++
+  if (isMessage(request)) scheduler.background('messages', request.type, { run })
+  else if (shard.driver?.isStart?.(request)) scheduler.background('starts', request.type, { run, refuse })
+  else scheduler.call(clientOf(request), { run, refuse })
+}
+
+function serveScheduled(activation: Activation, request: CallsRequest | QueryRequest, respond: Respond): void {
+  const { shard } = activation
+  // The end of the claim answers the request.
+  if (shard.phase !== 'owned') return
+  if (shard.activations.get(request.id) !== activation)
+    return respond(unavailable('the entity was erased while the request was waiting'))
+  activation.fireQueuedTimers()
+  if (activation.isLoading) return serveRequest(activation, request, respond)
+  if (request.op === 'calls') return serveCalls(activation, request, respond)
+  if (activation.machine === null) return activation.respondWithLoadFailure(respond)
+  serveQuery(activation, activation.machine, request, respond)
 }
 
 function serveWatch(activation: Activation, request: EventsRequest | WatchRequest, respond: Respond): void {

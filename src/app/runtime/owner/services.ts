@@ -16,8 +16,8 @@
 
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import type { ShardKey } from '../../model/entity/rows.js'
+import type { BackgroundSource } from '../base/host-scheduler.js'
 import type { AppPorts } from '../base/ports.js'
-import type { TimeSlice } from '../base/time-slice.js'
 import type { Router } from '../routing/router.js'
 import type { BlockingHandlers } from './blocking-handlers.js'
 import type { CommitBatcher } from './commit-batcher.js'
@@ -44,8 +44,6 @@ export interface HostServices {
     /** The size of the filters of `StoredIds`. */
     idFilterBytes: number
   }
-  /** Tells synchronous work when to yield, so that the host keeps answering pings. */
-  readonly slice: TimeSlice
   readonly blockingHandlers: BlockingHandlers
   readonly cpuQuotas: CpuQuotas
   /** Every read of an index awaits this first, so that it does not get the entries from before a migration. */
@@ -98,6 +96,8 @@ export interface ShardServices {
    * earliest alarm is kept. Distant times are ignored, because a later scan of the stored timer index finds them.
    */
   setAlarm(id: string, atMs: number): void
+  /** Runs `action` when the host has time for it, unless the shard is no longer owned. An error ends the claim. */
+  inBackground(source: BackgroundSource, action: () => void): void
   /** Returns a name that no other feed of a view has had, on any host. */
   newFeedName(): string
   /** Adds an unsent query result to `load.viewBytes`. Pass the negated size once it has been sent. */

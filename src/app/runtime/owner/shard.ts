@@ -12,6 +12,7 @@ import type { EntityDefinition } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { keys, parseTimerKey, type ShardKey } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
+import type { BackgroundSource } from '../base/host-scheduler.js'
 import { rethrowExpiredScan } from '../base/log.js'
 import {
   type ErasureRequest,
@@ -284,9 +285,23 @@ export class Shard implements ParentShard {
     this.read(read, callbacks, Symbol())
   }
 
-  /** Like `read`, but returns a promise. The promise never settles if the shard is no longer owned. */
+  inBackground(source: BackgroundSource, action: () => void): void {
+    const run = () => {
+      try {
+        if (this.phase === 'owned') action()
+      } catch (error) {
+        this.end(error)
+      }
+    }
+    this.host.ports.scheduler.background(source, this.key.type, { run })
+  }
+
+  /** Like `read`, but for background work. The promise never settles if the shard is no longer owned. */
   fetch<T>(read: () => Promise<T>): Promise<T> {
-    return new Promise((done, failed) => this.read(read, { done, failed }))
+    return new Promise((done, failed) => {
+      const run = () => this.read(read, { done, failed })
+      this.host.ports.scheduler.background('maintenance', this.key.type, { run })
+    })
   }
 
   /** Resolves once the entity is loaded. The promise never settles if the shard is no longer owned. */
@@ -471,10 +486,12 @@ export class Shard implements ParentShard {
       this.#dueEntities.delete(id)
       if (this.activations.has(id)) continue
       this.#isLoadingDueEntity = true
-      this.activation(id).whenLoaded(() => {
+      const loadNext = () => {
         this.#isLoadingDueEntity = false
         this.#loadNextDueEntity()
-      })
+      }
+      // The next load queues behind this entity's timers, so entities do not fill the memory faster than they fire.
+      this.activation(id).whenLoaded(() => this.inBackground('timers', loadNext))
     }
   }
 }

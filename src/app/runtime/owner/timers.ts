@@ -57,6 +57,7 @@ export class EntityTimers {
       const hasFired = this.#fire(machine, { name, dueMs }, nowMs)
       if (!hasFired) return nowMs
       this.#lastRevision = machine.revision
+      if (this.#entity.shard.host.ports.scheduler.mustYield) break
     }
     return Number.POSITIVE_INFINITY
   }

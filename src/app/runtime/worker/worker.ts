@@ -27,7 +27,6 @@ import {
   type WorkerRequest,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { TimeSlice } from '../base/time-slice.js'
 import { RunValues } from '../storage/values/run-values.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import { ExecutionCache } from './functions/execution-cache.js'
@@ -75,10 +74,9 @@ export class Worker implements FunctionHost {
     startAlone: (execution) => this.#announceSuspect(execution),
     start: (execution) => this.#startSoon(execution),
   })
-  readonly #slice: TimeSlice
   /** The reports that no owner has acknowledged yet. */
   readonly #reports = { count: 0, bytes: 0 }
-  #unstarted: WorkerJob[] = []
+  readonly #unstarted: WorkerJob[] = []
   #phase: 'open' | 'draining' | 'closed' = 'open'
   #serials = 0
   #onIdle = () => {}
@@ -104,7 +102,6 @@ export class Worker implements FunctionHost {
       },
     }
     this.#tasks = tasks
-    this.#slice = new TimeSlice(ports.clock)
     for (const [id, task] of tasks)
       this.#slots.set(
         id,
@@ -260,6 +257,7 @@ export class Worker implements FunctionHost {
   }
 
   async #replay(job: Job): Promise<HostReply> {
+    await this.ports.scheduler.backgroundTurn('replays', job.type)
     const task = this.#tasks.get(job.task)
     const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, job) : null
     if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${job.task} now`)
@@ -303,18 +301,12 @@ export class Worker implements FunctionHost {
 
   #startSoon(execution: WorkerJob): void {
     this.#unstarted.push(execution)
-    if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#startSome())
+    if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#scheduleUnstarted())
   }
 
-  /**
-   * Starts handlers for one time slice and then yields. CPU-bound handlers would otherwise delay pings, and the host
-   * would be presumed lost.
-   */
-  #startSome(): void {
-    let count = 0
-    while (count < this.#unstarted.length && !this.#slice.isUsedUp()) void this.#unstarted[count++]!.run()
-    this.#unstarted = this.#unstarted.slice(count)
-    if (this.#unstarted.length > 0) this.ports.clock.setTimer(1, () => this.#startSome())
+  #scheduleUnstarted(): void {
+    for (const execution of this.#unstarted.splice(0))
+      this.ports.scheduler.background('jobs', execution.job.type, { run: () => void execution.run() })
   }
 
   /** Lets an owner follow an existing job. The job is woken, since it missed any new work while nobody followed it. */

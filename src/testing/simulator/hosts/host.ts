@@ -3,6 +3,7 @@ import { DEFINITION_OPTION_TYPES } from '../../../app/model/entity/definition.js
 import { appLimits } from '../../../app/model/entity/limits.js'
 import type { Entity } from '../../../app/model/entity/types.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
+import { HostScheduler } from '../../../app/runtime/base/host-scheduler.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
 import { entityRestorerOf, hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
@@ -41,6 +42,7 @@ export class SimHost implements SimulatedHost {
   /** The most recently started process. */
   process!: SimProcess
   db!: Holdfast
+  scheduler!: HostScheduler
   #app!: App
   readonly #deps: SimHostDeps
   #starts = 0
@@ -177,6 +179,7 @@ export class SimHost implements SimulatedHost {
     const { core, process } = cluster.clientCore(onAcknowledged, this.endpoint)
     process.wallOffsetMs = this.#skewMs
     this.process = process
+    this.scheduler = new HostScheduler(process.clock)
     this.db = new HoldfastClient(core, 'msgpack')
     this.#ended = new Promise((resolve) => {
       this.#onEnd = resolve
@@ -186,6 +189,7 @@ export class SimHost implements SimulatedHost {
       db: this.db,
       versions: core,
       clock: process.clock,
+      scheduler: this.scheduler,
       random: cluster.random.fork(`${this.endpoint} ${++this.#starts}`),
       network: network.forProcess(this.endpoint, process),
       // The context is clean, as in production. Unhandled rejections are left to the test runner, which reports them.

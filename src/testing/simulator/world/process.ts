@@ -26,6 +26,10 @@ export class SimProcess {
   readonly #onFatal: (reason: string) => void
   readonly #onBug: (error: unknown) => void
   #alive = true
+  /** The virtual time up to which `spend` has blocked the event loop. */
+  #busyUntilMs = 0
+  /** The callbacks that wait for the blocked event loop. */
+  readonly #backlog: (() => void)[] = []
   /** The callbacks queued during a pause, or null if the process is not paused. */
   #waiting: (() => void)[] | null = null
   /** The monotonic time at which the process was suspended, or null if it is not suspended. */
@@ -95,6 +99,33 @@ export class SimProcess {
    * ended.
    */
   enter(action: () => void): void {
+    if (this.#busyMs === 0 && this.#backlog.length === 0) return this.#run(action)
+    this.#backlog.push(action)
+    if (this.#backlog.length === 1) this.#scheduleBacklog()
+  }
+
+  /** Lets the running code take CPU time: the monotonic clock advances, and no callback enters before that time. */
+  spend(ms: number): void {
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#scheduler.nowMs) + ms
+  }
+
+  get #busyMs(): number {
+    return Math.max(0, this.#busyUntilMs - this.#scheduler.nowMs)
+  }
+
+  #scheduleBacklog(): void {
+    const runFirst = () => {
+      // The microtasks of the previous callback may have spent more time.
+      if (this.#busyMs === 0) {
+        this.#run(this.#backlog[0]!)
+        this.#backlog.shift()
+      }
+      if (this.#backlog.length > 0) this.#scheduleBacklog()
+    }
+    this.#scheduler.schedule(this.#busyMs, runFirst, true)
+  }
+
+  #run(action: () => void): void {
     if (!this.#alive) return
     if (this.#waiting !== null) {
       this.#waiting.push(action)
@@ -138,7 +169,7 @@ export class SimProcess {
     const scheduler = this.#scheduler
     return {
       wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + scheduler.skippedMs + this.#gainMs + this.wallOffsetMs),
-      monotonicMs: () => scheduler.nowMs + this.#gainMs - this.#suspendedMs,
+      monotonicMs: () => Math.max(scheduler.nowMs, this.#busyUntilMs) + this.#gainMs - this.#suspendedMs,
       setTimer: (delayMs, action) =>
         this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, flushMicrotasks),
       defer: (action) => {
@@ -157,7 +188,7 @@ export class SimProcess {
     // After a suspension, rounding can leave a client waiting for a remainder that is too small to advance virtual
     // time. A minimum delay prevents an endless loop.
     const leastMs = flushMicrotasks && this.#suspendedMs > 0 ? 0.001 : 0
-    const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, flushMicrotasks)
+    const cancel = this.#scheduler.schedule(this.#busyMs + Math.max(leastMs, delayMs), enter, flushMicrotasks)
     return () => {
       cancelled = true
       cancel()

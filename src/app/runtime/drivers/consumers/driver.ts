@@ -218,6 +218,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
 
   async #callWithRetries(commits: readonly EncodedCommit[], rows: readonly RowWrite[], maxAttempts: number) {
     for (let attempt = 1; ; attempt++) {
+      await this.#ports.scheduler.backgroundTurn('batches', this.#definition.type)
       this.#stop.signal.throwIfAborted()
       try {
         const effects = await runHandler(this.#shard, commits, this.#stop.signal)

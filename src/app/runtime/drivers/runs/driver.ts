@@ -268,6 +268,10 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return this.#journals.isPending(request.id) ? RUN_IN_USE : deleteRun(this.#shard, request)
   }
 
+  isStart(request: HostRequest): boolean {
+    return request.op === 'calls' && request.calls[0]?.name === 'start'
+  }
+
   isOverloadedBy(request: HostRequest): boolean {
     const call = request.op === 'calls' ? request.calls[0] : undefined
     return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))

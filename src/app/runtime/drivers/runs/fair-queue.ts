@@ -1,32 +1,8 @@
 /** The in-memory queues that decide which task is dispatched next: by priority, and then in turn by fairness key. */
+
 import { PRIORITIES } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'
-
-/**
- * A FIFO queue made of two stacks, with amortized constant-time operations. Neither `shift` on a long array nor taking
- * a Set's first item offers that. `#front` has the oldest items in reverse order, and `#back` the newest in order.
- */
-class Fifo<T> {
-  #front: T[] = []
-  #back: T[] = []
-
-  get size(): number {
-    return this.#front.length + this.#back.length
-  }
-
-  push(item: T): void {
-    this.#back.push(item)
-  }
-
-  shift(): T | undefined {
-    if (this.#front.length === 0) [this.#front, this.#back] = [this.#back.reverse(), this.#front]
-    return this.#front.pop()
-  }
-
-  toArray(): T[] {
-    return [...this.#front.toReversed(), ...this.#back]
-  }
-}
+import { Fifo } from '../../base/fifo.js'
 
 /** Round robin over keys, in order within each (Nagle's fair queuing, RFC 970). */
 export class FairQueue<T> {

@@ -83,6 +83,7 @@ function runAndRespond(batch: CallBatch, loaded: LoadedEntity, nowMs: number): v
   let outcomeBytes = 0
   for (const call of calls) {
     const isFirst = outcomes.length === 0
+    if (!isFirst && shard.host.ports.scheduler.mustYield) break
     if (!isFirst && shard.driver?.deferralOf?.(machine, call)) break
     const outcome = outcomeOf(batch, loaded, call, nowMs)
     if (outcome === null) break
@@ -134,16 +135,15 @@ interface CallConditions {
   readonly isExpired: boolean
 }
 
-/** Runs a call, unless the host has to yield, the call is turned away, or it would send to a full receiver. */
+/** Runs a call, unless it is turned away, or would send to a full receiver. */
 function tryCall(
   batch: CallBatch,
   loaded: LoadedEntity,
   call: Call,
   conditions: CallConditions,
-): Uint8Array | ReceiverFullError | null {
+): Uint8Array | ReceiverFullError {
   const { activation } = batch
   const { shard, key } = activation
-  if (shard.host.slice.isUsedUp()) return null
   if (call.receipt === 'release') {
     const [releasedCallId] = decodeArguments(call.args)
     shard.commits.add([receiptRow(key, String(releasedCallId), null)])

@@ -120,16 +120,17 @@ export class IndexBuilder {
   }
 
   #visit(id: string): Promise<Activation> {
-    return new Promise((resolve) => {
-      if (this.#shard.phase !== 'owned') return
-      const wasInMemory = this.#shard.activations.has(id)
-      const activation = this.#shard.activation(id, 'last')
-      if (!wasInMemory) activation.usedMs = NEVER_USED
-      activation.whenLoaded(() => {
-        activation.reindex()
-        resolve(activation)
-      })
-    })
+    return new Promise((resolve) =>
+      this.#shard.inBackground('index builds', () => {
+        const wasInMemory = this.#shard.activations.has(id)
+        const activation = this.#shard.activation(id, 'last')
+        if (!wasInMemory) activation.usedMs = NEVER_USED
+        activation.whenLoaded(() => {
+          activation.reindex()
+          resolve(activation)
+        })
+      }),
+    )
   }
 
   /** A build must not displace the entities that are in use. */

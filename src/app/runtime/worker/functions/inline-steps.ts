@@ -115,7 +115,7 @@ export class InlineSteps implements ExecutionHost {
       const execution = new JobExecution(this, definition, job, this.#worker.nextSerial())
       this.#running.set(key, execution)
       if (isCancelled) execution.cancel()
-      else void execution.run()
+      else this.ports.scheduler.background('steps', job.type, { run: () => void execution.run() })
     }
   }
 

@@ -411,7 +411,10 @@ export class JournaledExecution {
   }
 
   /** Lets the event loop run during a long replay. */
-  readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+  readonly #pause = async () => {
+    await new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+    await this.#ports.scheduler.backgroundTurn('replays', this.#call.workflow)
+  }
 }
 
 /** Whether a fault in the turn that has delivered an update fails only that update (decision 0184). */

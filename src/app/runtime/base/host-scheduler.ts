@@ -1,0 +1,204 @@
+import type { Clock } from '../../../common/base/ports.js'
+import type { Overload } from './load.js'
+import { type Work, WorkQueue } from './work-queue.js'
+
+/** Work begins for this long, and then the event loop gets to its I/O and timers. */
+const SLICE_MS = 10
+/** Work that is cheaper in bulk, such as the calls to one entity, may stretch a slice to this length. */
+const STRETCHED_SLICE_MS = 50
+/** The iterations of the event loop between two slices. Node.js accepts only one connection in each. */
+const POLLS = 16
+/** The part of the time that background work gets however many calls and requests wait. */
+const BACKGROUND_SHARE = 0.1
+/** A waiting request is admitted after this many calls, so that the app's own calls cannot lock its visitors out. */
+const CALLS_PER_REQUEST = 8
+/** A host counts as overloaded for this long after a refusal, and while any work has waited this long. */
+const OVERLOAD_MS = 10_000
+
+/** Every source of background work. `maintenance` is cleanup, and the other reads that no call waits for. */
+export type BackgroundSource =
+  | 'starts'
+  | 'jobs'
+  | 'steps'
+  | 'timers'
+  | 'messages'
+  | 'batches'
+  | 'index builds'
+  | 'replays'
+  | 'maintenance'
+
+/**
+ * Shares the event loop of a process (decision 0270). In the order of their priority, it has:
+ *
+ * 1. Whatever does not ask the scheduler, and runs between its slices: pings, heartbeats, commits, replies and ticks.
+ * 2. Calls and queries that have reached their entity.
+ * 3. Requests from outside the process, which wait to be admitted.
+ * 4. Background work.
+ *
+ * Work runs synchronously if the slice has time left and nothing waits ahead of it. So the scheduler changes nothing on
+ * a host that keeps up.
+ */
+export class HostScheduler {
+  readonly #clock: Clock
+  readonly #calls = new WorkQueue()
+  readonly #requests = new WorkQueue()
+  readonly #background = new WorkQueue()
+  /** When the latest slice began. Null while the scheduler is idle, which implies that nothing waits. */
+  #sliceStartMs: number | null = null
+  /** How many pieces of work the latest slice has taken from the queues. */
+  #taken = 0
+  /** The work that was taken last, until its time has been charged. */
+  #running: { readonly queue: WorkQueue; readonly key: string; readonly startMs: number } | null = null
+  /** How far background work is behind its share. */
+  #backgroundOwedMs = 0
+  #callsSinceRequest = 0
+  #lastRefusal: { readonly atMs: number; readonly overload: Overload } | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Whether work that runs several handlers in a row must leave the rest for later. */
+  get mustYield(): boolean {
+    return this.#sliceAgeMs() >= STRETCHED_SLICE_MS
+  }
+
+  /** Null unless the host is overloaded. */
+  get overload(): Overload | null {
+    const nowMs = this.#clock.monotonicMs()
+    const longest = this.#longestQueue(nowMs)
+    if (longest.waitMs >= OVERLOAD_MS) return longest
+    const refusal = this.#lastRefusal
+    return refusal !== null && nowMs - refusal.atMs < OVERLOAD_MS ? refusal.overload : null
+  }
+
+  /** Schedules a call or query. Clients take turns. */
+  call(client: string, work: Work): void {
+    if (this.#calls.size === 0 && this.#hasTime()) work.run()
+    else this.#calls.push(client, work, this.#clock.monotonicMs())
+  }
+
+  /** Schedules the beginning of a request from outside the process. Clients take turns. */
+  request(client: string, work: Work): void {
+    if (this.#foregroundSize === 0 && this.#hasTime()) work.run()
+    else this.#requests.push(client, work, this.#clock.monotonicMs())
+  }
+
+  /** Schedules background work. Each source of each type takes its turn. */
+  background(source: BackgroundSource, type: string, work: Work): void {
+    if (this.#size === 0 && this.#hasTime()) work.run()
+    else this.#background.push(`${source} of ${type}`, work, this.#clock.monotonicMs())
+  }
+
+  /** Like `background`, for the code that follows an `await`. */
+  backgroundTurn(source: BackgroundSource, type: string): Promise<void> {
+    return new Promise((run) => this.background(source, type, { run }))
+  }
+
+  get #foregroundSize(): number {
+    return this.#calls.size + this.#requests.size
+  }
+
+  get #size(): number {
+    return this.#foregroundSize + this.#background.size
+  }
+
+  #hasTime(): boolean {
+    return this.#sliceAgeMs() < SLICE_MS
+  }
+
+  /** Begins a slice if the scheduler is idle. */
+  #sliceAgeMs(): number {
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#sliceStartMs === null) {
+      this.#sliceStartMs = nowMs
+      this.#clock.defer(this.#endSlice)
+    }
+    return nowMs - this.#sliceStartMs
+  }
+
+  /**
+   * Gives each piece of work a deferred callback of its own. They all run in one iteration of the event loop, but the
+   * microtasks of each end before the next begins. That is how the time of an async function can be measured.
+   */
+  #deferSlice(): void {
+    // Callbacks that find the slice used up are wasted, so their number follows what the last slice has needed.
+    const count = Math.min(this.#size, 2 * this.#taken + 8)
+    this.#clock.defer(this.#beginSlice)
+    for (let at = 0; at < count; at++) this.#clock.defer(this.#runNext)
+    this.#clock.defer(this.#endSlice)
+  }
+
+  readonly #beginSlice = (): void => {
+    this.#sliceStartMs = this.#clock.monotonicMs()
+    this.#taken = 0
+  }
+
+  readonly #runNext = (): void => {
+    this.#chargeRunning()
+    if (this.#size === 0 || !this.#hasTime()) return
+    const queue = this.#nextQueue()
+    const { key, work } = queue.shift()
+    if (queue === this.#calls) this.#callsSinceRequest++
+    if (queue === this.#requests) this.#callsSinceRequest = 0
+    this.#taken++
+    this.#running = { queue, key, startMs: this.#clock.monotonicMs() }
+    work.run()
+  }
+
+  readonly #endSlice = (): void => {
+    this.#chargeRunning()
+    if (this.#size === 0) {
+      this.#sliceStartMs = null
+      return
+    }
+    const nowMs = this.#clock.monotonicMs()
+    this.#poll({ count: this.#hasTime() ? 0 : POLLS, untilMs: nowMs + SLICE_MS })
+    this.#refuseOverdue(nowMs)
+  }
+
+  /** Lets the event loop iterate before the next slice. An iteration without I/O takes only microseconds. */
+  #poll({ count, untilMs }: { count: number; untilMs: number }): void {
+    if (count === 0 || this.#clock.monotonicMs() >= untilMs) this.#deferSlice()
+    else this.#clock.defer(() => this.#poll({ count: count - 1, untilMs }))
+  }
+
+  #nextQueue(): WorkQueue {
+    const isBackgroundDue = this.#background.size > 0 && this.#backgroundOwedMs > 0
+    if (isBackgroundDue || this.#foregroundSize === 0) return this.#background
+    const isRequestDue = this.#requests.size > 0 && this.#callsSinceRequest >= CALLS_PER_REQUEST
+    return isRequestDue || this.#calls.size === 0 ? this.#requests : this.#calls
+  }
+
+  #chargeRunning(): void {
+    if (this.#running === null) return
+    const { queue, key, startMs } = this.#running
+    const elapsedMs = this.#clock.monotonicMs() - startMs
+    this.#running = null
+    queue.charge(key, elapsedMs)
+    // Time that only one side has wanted is owed to nobody.
+    if (queue !== this.#background) {
+      if (this.#background.size > 0) this.#backgroundOwedMs += BACKGROUND_SHARE * elapsedMs
+    } else if (this.#foregroundSize > 0) this.#backgroundOwedMs -= (1 - BACKGROUND_SHARE) * elapsedMs
+    else this.#backgroundOwedMs = 0
+  }
+
+  #refuseOverdue(nowMs: number): void {
+    const overload = this.#longestQueue(nowMs)
+    const overdue = [this.#calls, this.#requests, this.#background].flatMap((queue) => queue.takeOverdue(nowMs))
+    if (overdue.length > 0) this.#lastRefusal = { atMs: nowMs, overload }
+    for (const work of overdue) work.refuse?.()
+  }
+
+  /** The keys of calls and requests identify users, and so are not reported. */
+  #longestQueue(nowMs: number): Overload {
+    const background = this.#background.oldest()
+    const queues = [
+      { queue: 'calls', sinceMs: this.#calls.oldest()?.sinceMs ?? nowMs },
+      { queue: 'requests', sinceMs: this.#requests.oldest()?.sinceMs ?? nowMs },
+      ...(background === null ? [] : [{ queue: background.key, sinceMs: background.sinceMs }]),
+    ]
+    const { queue, sinceMs } = queues.reduce((longest, each) => (each.sinceMs < longest.sinceMs ? each : longest))
+    return { queue, waitMs: Math.round(nowMs - sinceMs) }
+  }
+}
