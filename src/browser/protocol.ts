@@ -78,6 +78,8 @@ export interface WireError {
   /** The entity has stored this error under the command's key, so it holds for all attempts. */
   readonly isOutcome?: boolean
   readonly isRetryable?: boolean
+  /** The whole app is overloaded, so a retry adds to the problem. */
+  readonly isShed?: boolean
 }
 
 /** One of the many messages that answer a watch, or a request for output. */

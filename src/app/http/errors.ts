@@ -85,3 +85,8 @@ function statusOf(error: HoldfastError): number {
   const status = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
   return error instanceof ThrottledError ? 429 : status
 }
+
+/** Whether a request was refused for the load of the whole app, and not for a limit of its client. */
+export function isShed(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === 'OVERLOADED' && error.retryAfterMs !== undefined
+}

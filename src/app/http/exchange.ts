@@ -1,7 +1,9 @@
 import { HoldfastError } from '../../common/base/errors.js'
+import type { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { Admission } from './admission/admission.js'
 import type { TrustedProxies } from './admission/client-address.js'
 import type { Ticket } from './admission/ticket.js'
+import { awaitTurn } from './admission/turns.js'
 import type { AccessHookDeps } from './hooks.js'
 import { Login } from './login.js'
 import type { ResponseHeaders, Transport } from './transport.js'
@@ -12,6 +14,7 @@ const WRITE_BYTES_MAX = 64 * 1024
 /** State shared by all requests of one service. */
 export interface ServiceState extends AccessHookDeps {
   readonly streamMsMax: number
+  readonly scheduler: HostScheduler
   readonly admission: Admission
   readonly proxies: TrustedProxies
   /** Returns null if the run has no owner, and undefined if it does not exist. */
@@ -38,6 +41,7 @@ export class Exchange {
   /** Set if errors are sent as server-sent events. */
   stream: 'view' | 'output' | undefined
   #isInterrupted = false
+  #isQueued = false
   /** It is created on demand, because a signal is expensive to create and to abort, and only streams need one. */
   #controller: AbortController | undefined
   /** Rejects each call of `unlessInterrupted` that is still waiting. */
@@ -86,9 +90,10 @@ export class Exchange {
     this.#controller?.abort(null)
   }
 
-  /** Prepares for shutdown. Streams and waits end at once, but a body that is still arriving is read and served. */
+  /** Prepares for shutdown. Streams and waits end at once, but a request that is queued or still arriving is served. */
   drain(): void {
-    if (this.#failUpload === null) this.interrupt()
+    const isPending = this.#failUpload !== null || (this.#isQueued && this.stream === undefined)
+    if (!isPending) this.interrupt()
     else this.headers.Connection = 'close'
   }
 
@@ -107,12 +112,17 @@ export class Exchange {
     this.ticket.admitWork()
   }
 
-  /** Like `admit`, for the request itself, which counts toward its client's rate. */
-  admitCall(): void {
+  /** Like `admit`, for the request itself, which counts toward its client's rate, and waits for its turn. */
+  async admitCall({ isHandshake = false } = {}): Promise<void> {
     if (this.#isInterrupted) throw stoppingError()
     if (this.shared.isPaused()) throw new HoldfastError('UNAVAILABLE', 'the app is paused; try again later')
     this.ticket.admitCall()
     this.trackMemory(this.ticket.admitInput(this.viewArguments))
+    this.#isQueued = true
+    await awaitTurn(this.shared.scheduler, { address: this.ticket.address, isHandshake })
+    this.#isQueued = false
+    // The client may have gone meanwhile.
+    if (this.#isInterrupted) throw stoppingError()
   }
 
   /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */

@@ -132,7 +132,7 @@ export class HttpGateway {
       if (request.headers.origin !== undefined) this.#origins.admitToOwnRoute(exchange.request, exchange.headers)
       const isPreflight = request.method === 'OPTIONS' && 'access-control-request-method' in request.headers
       if (isPreflight) return exchange.sendNoContent()
-      exchange.admitCall()
+      await exchange.admitCall()
       if (fetch === undefined) return this.#service.fallback(line)(exchange)
       if (typeof fetch === 'function') return serveFetch(exchange, fetch, this.#fetchContext(exchange))
       // The option is a `node:http` handler, which writes the response itself.

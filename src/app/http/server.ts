@@ -19,6 +19,8 @@ interface ServerDeps {
 }
 
 const CHECKS_PER_STALL = 10
+/** Beyond Node's default of 511, the kernel would drop the connections of a crowd, which try again only after seconds. */
+const ACCEPT_BACKLOG = 4_096
 
 /** Creates a Node server for a Hono handler. With `hostname`, it also serves requests without a Host header. */
 export function createHonoServer(
@@ -85,7 +87,7 @@ function closeIfBodyStalls(request: IncomingMessage, response: ServerResponse, {
 
 /** Starts listening, and returns the bound address as host:port. `name` identifies the server in the error. */
 export async function listenOn(server: NetServer, { host, port }: HostPort, name: string): Promise<string> {
-  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
+  await once(server.listen(port, host, ACCEPT_BACKLOG), 'listening').catch((cause: unknown) => {
     const message = `cannot start ${name}: ${messageOf(cause)}; choose another address`
     throw new HoldfastError('UNAVAILABLE', message, { cause })
   })

@@ -9,6 +9,7 @@ import { definitionOf } from '../model/entity/definition.js'
 import { messageOf } from '../model/entity/outcome.js'
 import { queryRun } from '../model/workflow/commands/protocol.js'
 import { workflowOf } from '../model/workflow/definitions/definition.js'
+import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Tracer } from '../runtime/base/tracing.js'
 import type { PauseFollower } from '../runtime/routing/pause-follower.js'
@@ -18,7 +19,7 @@ import { TrustedProxies } from './admission/client-address.js'
 import { Assets } from './assets.js'
 import { CLIENT_PATH, sendClient } from './client-route.js'
 import { entityRoutes } from './entity-routes.js'
-import { HttpError, notFound, toErrorResponse, toKnownError } from './errors.js'
+import { HttpError, isShed, notFound, toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
 import type { Exposure } from './expose.js'
@@ -43,6 +44,8 @@ import type { Transport } from './transport.js'
 export interface HttpDeps extends HookDeps {
   readonly app: App
   readonly name: string
+  /** That of the app. Without it, the service has one of its own. */
+  readonly scheduler?: HostScheduler
   readonly pause?: PauseFollower
   /** Checks cluster permissions. Only a gateway with TLS has one. */
   readonly guard?: GatewayGuard | null
@@ -102,6 +105,7 @@ export class HttpService {
     this.#origins = new OriginPolicy(options)
     this.shared = {
       clock: deps.clock,
+      scheduler: deps.scheduler ?? new HostScheduler(deps.clock),
       limits: deps.limits,
       logger: deps.logger,
       userCode: deps.userCode,
@@ -178,12 +182,13 @@ export class HttpService {
   /** Matches what needs no login: files, and the socket, whose session authenticates its client. */
   #matchPublic({ method, target, mountPath }: RequestLine): Responder | null {
     if (method !== 'GET' && method !== 'HEAD') return null
-    const send = this.#findPublic(target.split('?', 1)[0]!.slice(mountPath.length))
+    const path = target.split('?', 1)[0]!.slice(mountPath.length)
+    const send = this.#findPublic(path)
     if (send === null) return null
     return async (exchange) => {
       this.#origins.admit(exchange.request, exchange.headers)
       if (exchange.request.method === 'OPTIONS') return exchange.sendNoContent()
-      exchange.admitCall()
+      await exchange.admitCall({ isHandshake: path === this.basePath + SOCKET_PATH })
       await send(exchange)
     }
   }
@@ -207,7 +212,7 @@ export class HttpService {
       if (wantsStream(request)) exchange.stream = route.description.stream
       this.#origins.admit(request, exchange.headers)
       if (request.method === 'OPTIONS') return exchange.sendNoContent()
-      exchange.admitCall()
+      await exchange.admitCall()
       const { type, permission, rules } = route
       const access = new Access(exchange, { type, permission, rules, guard, authenticate: this.#options.authenticate })
       const context = {
@@ -322,6 +327,8 @@ export class HttpService {
 
   #sendError(exchange: Exchange, error: unknown): Promise<void> {
     const problem = toErrorResponse(toKnownError(error, this.shared.logError))
+    // A request with a key may be a retry, and a refusal does not look up whether an earlier attempt has run.
+    if (isShed(error) && exchange.request.headers.has('idempotency-key')) problem.body.mayHaveBeenApplied = true
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)

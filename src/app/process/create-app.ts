@@ -341,6 +341,7 @@ export async function startApp(
     pause: pauseFollowerOf(app),
     name: options.name,
     clock: realClock,
+    scheduler: ports.scheduler,
     logger,
     tracer,
     userCode,

@@ -8,7 +8,12 @@ import type { Runner } from '../../../src/platform/runner/types.js'
 const ANY_PORT = { host: '127.0.0.1', port: 0 }
 
 async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number, address = ANY_PORT) {
-  const proxy = new HttpProxy({ httpAddresses }, 'shop', { waitingMax: 1, waitMs, connectionsMax: 10 })
+  const proxy = new HttpProxy({ httpAddresses }, 'shop', {
+    sharedWaitingMax: 2,
+    waitingMax: 1,
+    waitMs,
+    connectionsMax: 10,
+  })
   onTestFinished(() => proxy.close())
   return { proxy, url: `http://${await proxy.listen(address)}` }
 }
@@ -18,14 +23,15 @@ it('holds a bounded number of connections until a host is up, and skips a dead h
   const lost = new AbortController().signal
   const { proxy, url } = await startProxy(async () => addresses.map((address) => ({ address, lost })), 60_000)
   const body = 'x'.repeat(200_000)
-  const held = fetch(url, { method: 'POST', body })
-  await expect.poll(() => proxy.waiting).toBe(1)
+  // One address, such as a load balancer's, may use all the shared places.
+  const held = [1, 2].map(() => fetch(url, { method: 'POST', body }))
+  await expect.poll(() => proxy.waiting).toBe(2)
   expect((await fetch(url)).status).toBe(503)
 
   const host = createServer((request, response) => request.pipe(response))
   onTestFinished(() => void host.close())
   addresses.push(await listenOn(host, ANY_PORT, 'a host'))
-  expect(await (await held).text()).toBe(body)
+  for (const response of await Promise.all(held)) expect(await response.text()).toBe(body)
 })
 
 it('ends a connection that waits for a host which is declared dead', async () => {

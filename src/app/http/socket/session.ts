@@ -6,6 +6,7 @@
  * A *change* is a request with an effect. It waits until the change before it has an *outcome*, a final result that a
  * retry would get too. To *move* a client is to ask it to open a new socket before this one is closed.
  */
+
 import {
   CLOSE_CODES,
   INPUT_LENGTH_MAX,
@@ -23,6 +24,7 @@ import { every } from '../../runtime/base/timing.js'
 import type { Tracer } from '../../runtime/base/tracing.js'
 import { Access, type AccessPolicy } from '../access.js'
 import type { Ticket } from '../admission/ticket.js'
+import { awaitTurn } from '../admission/turns.js'
 import { Login } from '../login.js'
 import { ChangeOrder } from './change-order.js'
 import type { Endpoint } from './endpoint.js'
@@ -263,6 +265,8 @@ export class SocketSession implements SocketEvents, RequestHost {
     const { message, access, signal } = request
     try {
       if (endpoint.isChange) await this.#order.awaitTurn(message)
+      await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller })
+      signal.throwIfAborted()
       await access.admit()
       // The request's own memory is counted by now.
       this.ticket.admitWork()

@@ -1,7 +1,7 @@
 import type { WireError } from '../../../browser/protocol.js'
 import { errorCatalogue } from '../../../common/base/errors.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { toErrorResponse, toKnownError } from '../errors.js'
+import { isShed, toErrorResponse, toKnownError } from '../errors.js'
 import type { ServiceState } from '../exchange.js'
 
 /** Describes an error as HTTP does, and adds what a client needs in order to decide whether to try again. */
@@ -9,7 +9,7 @@ export function toWireError(shared: ServiceState, thrown: unknown, op?: string):
   const error = toKnownError(thrown, shared.logError)
   const { body } = toErrorResponse(error)
   if (error instanceof RejectedError) return { ...body, isRejection: true }
-  return { ...body, isRetryable: isRetryable(error.code, op) }
+  return { ...body, isRetryable: isRetryable(error.code, op), ...(isShed(error) && { isShed: true }) }
 }
 
 function isRetryable(code: keyof typeof errorCatalogue, op: string | undefined): boolean {

@@ -358,7 +358,8 @@ export interface Failure {
 }
 
 export type Success =
-  | { readonly type: 'outcomes'; readonly outcomes: readonly Uint8Array[] }
+  /** `isOutOfTime` says that the host has left some calls of the request in order to let other work run. */
+  | { readonly type: 'outcomes'; readonly outcomes: readonly Uint8Array[]; readonly isOutOfTime?: true }
   | { readonly type: 'events'; readonly updates: readonly EventsUpdate[]; readonly upTo: number }
   /** The owner has applied a `LeasesRequest`, but did not know its server before. */
   | { readonly type: 'allLeasesNeeded' }
@@ -426,6 +427,11 @@ export const SHED: Failure = {
   code: 'OVERLOADED',
   message: 'the app has more requests than it can serve; retry later',
   isShed: true,
+}
+
+/** The error of a request that was shed. Unlike the limits of a client, it says when to retry. */
+export function shedError(): HoldfastError {
+  return new HoldfastError(SHED.code, SHED.message, { mayHaveBeenApplied: false, retryAfterMs: 1_000 })
 }
 
 export function isMessage(request: HostRequest): boolean {

@@ -3,7 +3,7 @@ import { Fifo } from './fifo.js'
 /** The time that a key gets in each round. */
 const QUANTUM_MS = 1
 /** A queue that empties within this time has only met a burst, and refuses nothing. */
-const BURST_MS = 1_000
+export const BURST_MS = 1_000
 /** After a burst, work is refused once it has waited this long. */
 const WAIT_MS_MAX = 200
 /** A longer gap between two checks counts as only this long, so that one pause of the process is no overload. */

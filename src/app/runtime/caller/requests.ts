@@ -2,6 +2,7 @@
  * The sending side of all requests to the hosts that own entities. A *call* runs a command, and is deduplicated by its
  * id. A *query* is any request that is safe to repeat. A *poll* is a query that the host answers once it has news.
  */
+
 import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
@@ -17,10 +18,13 @@ import {
   type HostReply,
   type HostRequest,
   requestBytes,
+  SHED,
+  shedError,
   userScopedCallId,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { withTraceparent } from '../base/tracing.js'
+import { BURST_MS } from '../base/work-queue.js'
 import type { Router } from '../routing/router.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
@@ -76,12 +80,12 @@ export class PendingRequest extends WheelTimer {
     }
   }
 
-  fail({ code, message }: Pick<Failure, 'code' | 'message'>): void {
+  fail({ code, message, isShed }: Pick<Failure, 'code' | 'message' | 'isShed'>): void {
     if (!this.#end()) return
     if (this.isSent || this.mayHaveRun) {
       this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still run: ${message}`))
       this.onUnknownOutcome?.()
-    } else this.#reject(new HoldfastError(code, message, { mayHaveBeenApplied: false }))
+    } else this.#reject(isShed ? shedError() : new HoldfastError(code, message, { mayHaveBeenApplied: false }))
   }
 
   #end(): boolean {
@@ -96,6 +100,7 @@ export class PendingRequest extends WheelTimer {
 interface QueuedCall {
   call: Call
   pending: PendingRequest
+  readonly sinceMs: number
 }
 
 /** The outstanding calls to one entity, oldest first. */
@@ -156,7 +161,7 @@ export class RequestTracker {
     // that are still needed, so this filters only when it removes at least half.
     if (queue.calls.length > 2 * (this.#count + (queue.cancellations?.size ?? 0)))
       queue.calls = queue.calls.filter((each) => !each.pending.isDone)
-    const queued = { call, pending }
+    const queued = { call, pending, sinceMs: this.#ports.clock.monotonicMs() }
     queue.calls.push(queued)
     if (cancelsIfUnknown) pending.onUnknownOutcome = () => this.#cancel(queue, queued)
     return pending.promise
@@ -251,7 +256,7 @@ export class RequestTracker {
     this.#router.send(request, (reply) => {
       if (reply.type === 'outcomes') pending.settle(reply.outcomes[0]!)
       else if (reply.type !== 'failure') pending.resolve(reply)
-      else if (!isRetryable(reply)) pending.fail(reply)
+      else if (!isRetryable(reply, 'visitor' in request)) pending.fail(reply)
       else if (!pending.isDone) {
         pending.lastFailure = reply
         this.#retryLater(attempt, () => this.#attempt(request, pending, attempt + 1))
@@ -294,14 +299,15 @@ export class RequestTracker {
     for (const { pending } of sent) pending.isSent = false
     if (reply.type === 'outcomes')
       for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
+    if (reply.type === 'outcomes' && reply.isOutOfTime) this.#shedOverdue(queue)
     // With `failsFirstCall`, the failure concerns only that call, and the others are sent again at once.
     const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
     if (failsFirstCall) sent[0]!.pending.fail(reply)
     else if (reply.type === 'failure') {
-      for (const { pending } of sent) {
+      for (const { call, pending } of sent) {
         pending.mayHaveRun ||= reply.mayHaveRun === true
         pending.lastFailure = reply
-        if (!isRetryable(reply)) pending.fail(reply)
+        if (!isRetryable(reply, call.visitor !== undefined)) pending.fail(reply)
       }
     }
     // A call needs no cancellation if it turns out that none of its attempts can have run.
@@ -312,6 +318,14 @@ export class RequestTracker {
     }
     queue.attempt = 0
     this.#sendSoon(queue)
+  }
+
+  /** The calls to one busy entity wait here, where its host's scheduler cannot see them. */
+  #shedOverdue({ calls }: CallQueue): void {
+    const overdueBeforeMs = this.#ports.clock.monotonicMs() - BURST_MS
+    for (const { call, pending, sinceMs } of calls) {
+      if (call.visitor !== undefined && !pending.mayHaveRun && sinceMs < overdueBeforeMs) pending.fail(SHED)
+    }
   }
 
   #retryLater(attempt: number, action: () => void): void {
@@ -327,6 +341,8 @@ export function expectNoTransaction(): void {
   expectOutsideTransaction('an entity, workflow or other part of an app', 'call it before or after the transaction')
 }
 
-function isRetryable({ code }: Failure): boolean {
+/** A visitor's own client decides whether to retry what a host has shed. Retries at two levels would multiply. */
+function isRetryable({ code, isShed }: Failure, isForVisitor = false): boolean {
+  if (isShed && isForVisitor) return false
   return errorCatalogue[code].retry === 'sdk'
 }

@@ -85,14 +85,19 @@ export class Channel implements HostConnectionEvents {
       const envelopes = this.#isInbound ? decoded.map(toReceivedEnvelope) : (decoded as Envelope[])
       for (const envelope of envelopes) if (!this.#isClosed) this.#events.onEnvelope(envelope)
     } catch (error) {
-      const { onProtocolError } = this.#events
-      if (onProtocolError !== undefined) onProtocolError(error)
-      else
-        this.#ports.logger.log('warn', `closing a connection after an invalid frame: ${messageOf(error)}`, {
-          error,
-        })
-      this.close(messageOf(error))
+      this.fail(error)
     }
+  }
+
+  /** Closes the connection, because something that it has received could not be handled. */
+  fail(error: unknown): void {
+    const { onProtocolError } = this.#events
+    if (onProtocolError !== undefined) onProtocolError(error)
+    else
+      this.#ports.logger.log('warn', `closing a connection after an invalid frame: ${messageOf(error)}`, {
+        error,
+      })
+    this.close(messageOf(error))
   }
 
   onClose(error: Error): void {

@@ -1,12 +1,15 @@
 import type { Principal } from '../../../common/access/principal.js'
 import {
+  clientOf,
   DONE,
   type Envelope,
   type Failure,
   failure,
   HOST_PROTOCOL_VERSION,
+  isMessage,
   type Respond,
   replyBytes,
+  SHED,
 } from '../base/messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
@@ -93,6 +96,20 @@ export class InboundConnections {
     for (const channel of this.#channels.keys()) channel.close('stopped')
   }
 
+  /** New calls and queries wait for their turn. They are not begun if their connection has closed by then. */
+  #admit(channel: Channel, ...[request, minVersion, respond]: Parameters<Serve>): void {
+    const isCallOrQuery = request.op === 'calls' || request.op === 'query'
+    if (!isCallOrQuery || isMessage(request)) return this.#serve(request, minVersion, respond)
+    const run = () => {
+      try {
+        if (this.#channels.has(channel)) this.#serve(request, minVersion, respond)
+      } catch (error) {
+        channel.fail(error)
+      }
+    }
+    this.#ports.scheduler.request(clientOf(request), { run, refuse: () => respond(SHED) })
+  }
+
   readonly #serve: Serve = (request, minVersion, respond) => {
     // 'owned' marks a request that was forwarded while its shard moves. It is served only if we still own the shard.
     if (minVersion === 'owned') this.#host.serveOwned(request, respond)
@@ -123,8 +140,9 @@ export class InboundConnections {
     else if (envelope[0] === 'request') {
       const [, requestId, request, minVersion] = envelope
       const respond: Respond = (reply) => channel.sendCausally(['reply', requestId, reply], replyBytes(reply))
-      if (guard === undefined) this.#serve(request, minVersion, respond)
-      else guard.authorizeAndServe(request, minVersion, respond, this.#serve)
+      const admit: Serve = (...args) => this.#admit(channel, ...args)
+      if (guard === undefined) admit(request, minVersion, respond)
+      else guard.authorizeAndServe(request, minVersion, respond, admit)
     } else if (envelope[0] === 'worker') {
       const [, requestId, request] = envelope
       this.#host.worker.serve(channel, request, (reply) =>

@@ -8,8 +8,11 @@ import { type HostPort, isLoopback, parseAddress } from '../../../common/process
 import type { HostGateway, Runner } from '../types.js'
 import { dial } from './dial.js'
 
-/** `waitingMax` applies to each client address, so that a flood from one does not turn the others away. */
-const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
+/**
+ * Once `sharedWaitingMax` connections wait for a host, `waitingMax` applies to each client address, so that a flood from
+ * one does not turn the others away. It must not apply earlier, because behind a load balancer all have one address.
+ */
+const LIMITS = { sharedWaitingMax: 10_000, waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
 const CONNECT_TIMEOUT_MS = 2_000
 const RETRY_DELAY_MS = 50
 /** How long a client may take to read the rest of a response, after the other side has closed. */
@@ -87,14 +90,14 @@ export class HttpProxy {
     const { remoteAddress } = client
     if (remoteAddress === undefined) return void client.destroy()
     const network = networkOf(remoteAddress)
-    if ((this.#waitingByNetwork.get(network) ?? 0) >= this.#limits.waitingMax) return this.#refuse(client)
+    if (!this.#mayWait(network)) return this.#refuse(client, 'OVERLOADED: too many connections wait for a host')
     const timer = setTimeout(() => wait.abort(), this.#limits.waitMs)
     this.#countWaiting(network, 1)
     const upstream = await this.#connectToHost(wait.signal)
     this.#countWaiting(network, -1)
     clearTimeout(timer)
     if (client.destroyed) upstream?.socket.destroy()
-    else if (upstream === null) this.#refuse(client)
+    else if (upstream === null) this.#refuse(client, 'no host is available')
     else this.#forward(client, remoteAddress, upstream)
   }
 
@@ -108,6 +111,11 @@ export class HttpProxy {
       this.#upstreams.delete(upstream)
     })
     splice(client, socket)
+  }
+
+  #mayWait(network: string): boolean {
+    const { sharedWaitingMax, waitingMax } = this.#limits
+    return this.waiting < sharedWaitingMax || (this.#waitingByNetwork.get(network) ?? 0) < waitingMax
   }
 
   #countWaiting(network: string, change: 1 | -1): void {
@@ -134,8 +142,8 @@ export class HttpProxy {
   }
 
   /** Responds with 503, except to a TLS client, for which the runner has no certificate. */
-  #refuse(client: Socket): void {
-    const body = `no host is available; see \`holdfast app status ${this.app}\`\n`
+  #refuse(client: Socket, problem: string): void {
+    const body = `${problem}; see \`holdfast app status ${this.app}\`\n`
     const headers = `Retry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}`
     setTimeout(() => client.destroy(), LINGER_MS).unref()
     client.once('data', (request) => {

@@ -100,7 +100,8 @@ function runAndRespond(batch: CallBatch, loaded: LoadedEntity, nowMs: number): v
     if (machine.limits.exceeds('messageBytesTarget', outcomeBytes + writtenBytes)) break
   }
   if (outcomes.length === 0) return respond(overloaded(machine.definition.type))
-  shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+  const isOutOfTime = outcomes.length < calls.length && shard.host.ports.scheduler.mustYield
+  shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
 }
 
 /** Returns the encoded outcome, or null if the call has to wait for a later request. */

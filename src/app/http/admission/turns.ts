@@ -1,0 +1,27 @@
+import type { HostScheduler } from '../../runtime/base/host-scheduler.js'
+import { shedError, visitorKey } from '../../runtime/base/messages.js'
+import { networkOf } from './client-address.js'
+
+/** All refusals share one error, because capturing a stack would be much of their cost. */
+const REFUSAL = shedError()
+
+interface Arrival {
+  readonly address: string | null
+  /** Known on a socket. An HTTP request is authenticated only after its wait. */
+  readonly caller?: string | null | undefined
+  readonly isHandshake?: boolean
+}
+
+/**
+ * Resolves when the host has time to begin a visitor's request.
+ *
+ * @throws HoldfastError `OVERLOADED` if the wait is too long. A handshake keeps waiting instead, because refusing it
+ * costs as much as accepting it, and its page would only come back.
+ */
+export function awaitTurn(scheduler: HostScheduler, { address, caller = null, isHandshake }: Arrival): Promise<void> {
+  const client = visitorKey(caller, address === null ? '' : networkOf(address))
+  return new Promise((run, reject) => {
+    if (isHandshake) scheduler.request(`handshakes of ${client}`, { run })
+    else scheduler.request(client, { run, refuse: () => reject(REFUSAL) })
+  })
+}
