@@ -12,6 +12,13 @@ const PIPELINE_MAX = 64
 const ENVELOPE_LENGTH = 200
 /** A watch that is denied asks again about as often as the server checks one that is allowed. */
 const DENIED_BACKOFF = { initialMs: 250, maxMs: 5_000 }
+/**
+ * The retries of requests that an overloaded app has shed, as in gRPC's retry throttling. Each costs one token, and each
+ * reply earns a part of one. So retries add at most a tenth to the load.
+ */
+const RETRY_BUDGET = { tokensMax: 2, tokensPerReply: 0.1 }
+/** A request without a timeout, such as a watch, cannot give up, and so waits longer once the budget is used up. */
+const SHED_BACKOFF = { initialMs: 2_000, maxMs: 8_000 }
 /** A browser does not tell a page why a handshake has failed. */
 const NO_SOCKET = 'no socket could be opened; if the server is up, it may lack api.attach, or a proxy may drop upgrades'
 
@@ -63,6 +70,7 @@ export class Requests {
   /** The watches that the new socket of a move has yet to answer. */
   readonly #moving = new Set<Pending>()
   #nextNumber = 1
+  #retryTokens = RETRY_BUDGET.tokensMax
 
   constructor(ports: ClientPorts, getToken: ClientOptions['token']) {
     this.#ports = ports
@@ -194,6 +202,7 @@ export class Requests {
     this.#inFlight.delete(response.n)
     pending.n = undefined
     if (response.op === 'error') return this.#onError(pending, response.error)
+    this.#retryTokens = Math.min(RETRY_BUDGET.tokensMax, this.#retryTokens + RETRY_BUDGET.tokensPerReply)
     this.#remove(pending)
     pending.spec.onReply(fromJson(response.body))
   }
@@ -218,8 +227,11 @@ export class Requests {
       pending.mustBeFirst = true
       return this.#send(pending.queue)
     }
+    const isOverBudget = wire.isShed && this.#retryTokens < 1
+    if (isOverBudget && pending.spec.timeoutMs !== undefined) return this.#fail(pending, error)
+    if (wire.isShed && !isOverBudget) this.#retryTokens--
     pending.lastError = error
-    this.#sendLater(pending, BACKOFF)
+    this.#sendLater(pending, isOverBudget ? SHED_BACKOFF : BACKOFF)
     pending.spec.onInterrupted?.(error)
   }
 
