@@ -8,6 +8,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { expectId } from '../model/entity/definition.js'
 import { isRecord } from '../model/entity/equality.js'
 import { RejectedError } from '../model/entity/outcome.js'
+import type { Visitor } from '../model/entity/visitor.js'
 import { expectLabels } from '../model/workflow/api/labels.js'
 import type { Run } from '../model/workflow/api/run-types.js'
 import type { Labels } from '../model/workflow/api/types.js'
@@ -79,7 +80,11 @@ export function prepareStart(
         if (request.id !== '') await access.authorizeChosenId(action)
         const labels = labelsHook && (await callLabelsHook(access, action, labelsHook))
         // Only the key tells a retry from a new start once the run has been deleted or replaced.
-        const handle = run.forClient({ key, checkedHash: prepared?.message.checkedHash() })
+        const handle = run.forClient({
+          key,
+          checkedHash: prepared?.message.checkedHash(),
+          visitor: unmetered(access.visitor),
+        })
         const started = (await handle.start(input.sent, { ...options, labels })) as RunHandle
         return started.expecting(access.expectedRun)
       })
@@ -144,6 +149,11 @@ export function publicRunError(error: RejectedError): RejectedError {
   if (step === undefined) return new RejectedError(error.code)
   const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
   return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
+}
+
+/** A busy host sheds a visitor's start like its commands. But the CPU quotas are only for commands and views. */
+function unmetered([network]: Visitor): Visitor {
+  return [network, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
 }
 
 function callLabelsHook(access: Access, start: Action, hook: NonNullable<ExposedWorkflow['labels']>): Promise<Labels> {

@@ -16,6 +16,7 @@ import {
 import type { EntityTypeRow } from '../../model/entity/rows.js'
 import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { encodeChecked } from '../../model/entity/values.js'
+import type { Visitor } from '../../model/entity/visitor.js'
 import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
@@ -34,6 +35,7 @@ export interface AppContext extends HandleContext {
 
 /** What the HTTP server adds to a call that it makes for a client. */
 export interface ClientCall {
+  readonly visitor?: Visitor
   /** With this key, a retry is recognized even if the id has a new run. */
   readonly key?: IdempotencyKey | undefined
   /** See `Call.checkedHash`. */
@@ -79,7 +81,7 @@ export async function callBuiltIn<Reply>(
   { name, args: values }: CommandCall<Reply>,
   what = 'the data',
 ): Promise<Reply> {
-  const { category, type, createsEntity, key, expectedRun, checkedHash } = target
+  const { category, type, createsEntity, key, expectedRun, checkedHash, visitor } = target
   const args = encodeChecked(what, values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
@@ -92,6 +94,7 @@ export async function callBuiltIn<Reply>(
     args,
     ...(expectedRun && { expectedRun }),
     ...(checkedHash && { checkedHash }),
+    ...(visitor && { visitor }),
   }
   return context.requests.call(
     target,
