@@ -17,7 +17,7 @@ export function problemsText(problems: readonly Problem[]): string {
 }
 
 function commandFor({ kind, type, category }: Problem): string | null {
-  if (kind === 'noHost') return 'host list'
+  if (kind === 'noHost' || kind === 'overloaded') return 'host list'
   if (kind === 'suspended') return `entity list ${type} --suspended`
   if (['timer', 'presence', 'tick', 'load', 'size', 'nan'].includes(kind)) return `entity list ${type} --failing`
   if (kind === 'outbox') return `outbox list ${type}`

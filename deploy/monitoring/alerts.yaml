@@ -261,6 +261,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Messages are waiting. Their receivers are slow, suspended, or have no host.
+      - alert: HoldfastAppOverloaded
+        expr: max by (app, queue) (max_over_time(holdfast_host_overload_wait_seconds[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An app refuses requests, or is behind with its background work. The label queue says what waits longest. Add hosts.
       - alert: HoldfastTimersFailing
         expr: sum by (app, type) (holdfast_host_failing_timers) > 0
         for: 5m

@@ -372,6 +372,14 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_host_overload_wait_seconds{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_overload_wait_seconds{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastAppOverloaded",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_host_failing_timers{app="bad"}', values: 1x30 }
       - { series: 'holdfast_host_failing_timers{app="good"}', values: 0x30 }
     promql_expr_test:

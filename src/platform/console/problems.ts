@@ -19,11 +19,12 @@ export interface AttentionItem {
 }
 
 /** These may pass without an operator, or do no harm yet. */
-const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'size', 'nan', 'unchecked']
+const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'overloaded', 'size', 'nan', 'unchecked']
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
   noHost: 'Show hosts',
+  overloaded: 'Show hosts',
   timer: 'Inspect and retry',
   tick: 'Inspect and retry',
   presence: 'Inspect and retry',
@@ -175,6 +176,7 @@ function repairUrl({ kind, app, type, id }: Problem): string {
     case 'unchecked':
       return urlOf(PATHS.app, { app })
     case 'noHost':
+    case 'overloaded':
       return '/hosts'
     case 'timer':
     case 'tick':

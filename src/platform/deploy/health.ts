@@ -1,6 +1,6 @@
 /** The state and the problems of an app, whether it is deployed or has self-managed hosts. */
 
-import { keys, type RowKey } from '../../app/model/entity/rows.js'
+import { keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
 import {
   orUnchecked,
   type Problem,
@@ -72,7 +72,11 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const ofTypes = types
     .filter(({ type }) => only?.includes(type) ?? true)
     .map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
-  const problems = [...deploymentProblems(app, deployment, pause), ...(await Promise.all(ofTypes)).flat()]
+  const problems = [
+    ...deploymentProblems(app, deployment, pause),
+    ...overloadProblems(app, hosts),
+    ...(await Promise.all(ofTypes)).flat(),
+  ]
   const selfManaged = hosts.length > 0 ? 'active' : 'no host'
   const state = pause ? 'paused' : (deployment?.state ?? (isDeployed ? 'unknown' : selfManaged))
   return { app, state, hosts: (deployment?.hosts ?? hosts).length, deployment, pause, problems }
@@ -94,6 +98,15 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
     hosts: allHosts.filter(({ up }) => up),
     types: allTypes.filter((_, at) => isReadable[at]),
   }
+}
+
+function overloadProblems(app: string, hosts: readonly { host: string; overload?: Overload }[]): Problem[] {
+  const overloads = hosts.flatMap(({ host, overload }) => (overload ? [{ host, ...overload }] : []))
+  const [worst] = overloads.toSorted((a, b) => b.waitMs - a.waitMs)
+  if (worst === undefined) return []
+  const queue = `the longest queue is "${worst.queue}" on ${worst.host}, with a wait of ${(worst.waitMs / 1_000).toFixed(1)} s`
+  const cause = `${queue}; if this lasts, add hosts or make the handlers cheaper`
+  return [{ app, kind: 'overloaded', count: overloads.length, cause }]
 }
 
 function deploymentProblems(app: string, deployment: AppStatus | null, pause: Pause | null): Problem[] {

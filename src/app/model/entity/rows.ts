@@ -311,6 +311,15 @@ export interface HeartbeatRow {
   readonly isDraining?: true
   /** The host has seen that its app is paused, and starts no work. */
   readonly isPaused?: true
+  readonly overload?: Overload
+}
+
+/** The longest queue of an overloaded host. */
+export interface Overload {
+  /** `calls`, `requests`, or background work such as `timers of invoice`. */
+  readonly queue: string
+  /** How long its oldest work has waited. */
+  readonly waitMs: number
 }
 
 /** A task attempt that blocked the event loop until the watchdog killed its host. */

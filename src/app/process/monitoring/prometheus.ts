@@ -16,6 +16,7 @@ const STORE_WAIT_MS = 5_000
 const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [help: string, label?: string]>> = {
   store_up: ['1 if the gauges that come from the store were read in time'],
   paused: ['1 while the app is paused, and starts no work'],
+  overload_wait_seconds: ['The wait in the longest queue while the host is overloaded, and otherwise 0', 'queue'],
   shards: ['Shards that this host has claimed', 'type'],
   entities: ['Entities and runs in memory', 'type'],
   outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../common/base/ports.js'
-import type { Overload } from './load.js'
+import type { Overload } from '../../model/entity/rows.js'
 import { type Work, WorkQueue } from './work-queue.js'
 
 /** Work begins for this long, and then the event loop gets to its I/O and timers. */

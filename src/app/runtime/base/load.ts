@@ -26,11 +26,3 @@ export interface HostLoad {
   /** The host is closing, accepts no tasks, and has handed over all shards that another host can take. */
   readonly isDraining: boolean
 }
-
-/** The longest queue of an overloaded host. */
-export interface Overload {
-  /** `calls`, `requests`, or background work such as `timers of invoice`. */
-  readonly queue: string
-  /** How long its oldest work has waited. */
-  readonly waitMs: number
-}

@@ -3,6 +3,7 @@
 /** Gauges that are computed from the host's memory. */
 export type MemoryGauge =
   | 'paused'
+  | 'overload_wait_seconds'
   | 'shards'
   | 'entities'
   | 'outbox_bytes'

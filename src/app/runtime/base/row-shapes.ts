@@ -47,6 +47,7 @@ export const isHostRow = withFields({
 })
 
 export const isHeartbeatRow = withFields({
+  overload: optional(withFields({ queue: isString, waitMs: isNumber })),
   shards: isCount,
   activations: isCount,
   tasks: recordOf(withFields({ concurrency: isNumber, running: isNumber })),

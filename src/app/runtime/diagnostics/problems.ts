@@ -62,7 +62,7 @@ const NAMES = {
   schedule: ['failing schedule', 'failing schedules'],
 } as const
 
-export type ProblemKind = keyof typeof NAMES | 'deployment' | 'noHost' | 'unchecked'
+export type ProblemKind = keyof typeof NAMES | 'deployment' | 'noHost' | 'overloaded' | 'unchecked'
 
 /** All problems of one kind in one entity type, workflow or consumer, or a problem of the app as a whole. */
 export interface Problem {
@@ -161,6 +161,7 @@ export function unlessAborted<T>(read: Promise<T>, signal: AbortSignal | undefin
 export function problemTitle({ kind, count, isPartial, category, title }: Problem): string {
   if (kind === 'deployment') return title!
   if (kind === 'noHost') return 'no host'
+  if (kind === 'overloaded') return 'overloaded'
   if (kind === 'unchecked') return 'could not be checked'
   const name: string = NAMES[kind][count === 1 ? 0 : 1]
   const noun = category === 'workflow' ? 'run' : category === 'consumer' ? 'partition' : null

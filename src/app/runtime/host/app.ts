@@ -485,6 +485,7 @@ class AppImpl implements App {
     const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
     const { assignment, generation = 0 } = this.#ports
     const { isPaused } = this.pause
+    const { overload } = this.#ports.scheduler
     const isDraining = this.#isStopping && this.#sampler!.hasHandedOver()
     await this.#router.directory.publish(
       owner.name,
@@ -503,6 +504,7 @@ class AppImpl implements App {
         queued: owner.dispatcher.queued,
         ...(isDraining && { isDraining }),
         ...(isPaused && { isPaused }),
+        ...(overload && { overload }),
       },
     )
   }

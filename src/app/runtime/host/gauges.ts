@@ -25,6 +25,8 @@ export class HostGauges implements GaugeSource {
   *sampleMemory(): Iterable<Sample<MemoryGauge>> {
     const { load, shards, worker, dispatcher, router } = this.#owner
     yield ['paused', Number(router.directory.pause.isPaused)]
+    const { overload } = this.#owner.ports.scheduler
+    yield ['overload_wait_seconds', (overload?.waitMs ?? 0) / 1_000, overload?.queue ?? 'requests']
     yield ['pending_bytes', load.bytes]
     yield ['watchers', load.watchers]
     for (const { definition, activations, ticker } of shards) {
