@@ -1,0 +1,179 @@
+import { createHandler } from '../../../../src/app/http/handler.js'
+import { gatewayLimits } from '../../../../src/app/http/limits.js'
+import { HttpService } from '../../../../src/app/http/service.js'
+import { type App, consumer, entity, expose, fn, workflow } from '../../../../src/app/index.js'
+import { createClient } from '../../../../src/browser/client.js'
+import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
+import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
+import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
+import { type AcceptSocket, MemorySocket } from '../../../support/memory-socket.js'
+
+const USERS = 100
+const TIMEOUT_MS = 5_000
+
+export const COUNTER = {
+  initialState: () => ({ count: 0 }),
+  events: {
+    counted(current: { count: number }) {
+      current.count++
+    },
+  },
+}
+
+/** An app in which each handler calls `work`. */
+export function defineModules(work: (kind: 'visits' | 'items') => void) {
+  const Account = entity('account', COUNTER, {
+    commands: {
+      visit(ctx) {
+        work('visits')
+        ctx.emit('counted')
+      },
+      receive: () => work('items'),
+    },
+  })
+  const Invoice = entity('invoice', COUNTER, {
+    commands: {
+      billAt: (ctx, atMs: number) => ctx.setTimer('bill', new Date(atMs)),
+      mail(ctx, ids: string[]) {
+        for (const id of ids) ctx.send(Account, id).receive()
+      },
+      count: (ctx) => ctx.state.count,
+    },
+    timers: {
+      bill(ctx) {
+        work('items')
+        ctx.emit('counted')
+      },
+    },
+  })
+  const Order = entity('order', COUNTER, { commands: { place: (ctx) => ctx.emit('counted') } })
+  const report = consumer('report', { source: Order, batch: { maxSize: 1 } }, () => work('items'))
+  const steps = workflow('steps', async (ctx) => {
+    for (let step = 0; step < 3; step++) await ctx.step('work', () => work('items'))
+  })
+  const item = fn('item', (_, _id: string) => work('items'))
+  const mapping = workflow('mapping', async (ctx, ids: string[]) => {
+    await ctx.map(item, ids, { collect: false })
+  })
+  return { Account, Invoice, Order, report, steps, item, mapping }
+}
+
+export interface Visit {
+  /** `OK`, or the code of the error. */
+  readonly code: string
+  readonly latencyMs: number
+}
+
+/** One host on virtual time, whose handlers each take `workMs` of its event loop. */
+export class LoadWorld {
+  readonly cluster: SimulatedCluster = simulate({ seed: 1, nodes: 1 })
+  /** How many handlers have run. */
+  readonly ran = { visits: 0, items: 0 }
+  readonly modules = defineModules((kind) => {
+    this.host.process.spend(this.#workMs)
+    this.ran[kind]++
+  })
+  host!: SimHost
+  app!: App
+  readonly #workMs: number
+
+  constructor(workMs: number) {
+    this.#workMs = workMs
+  }
+
+  async run(body: (world: LoadWorld) => Promise<void>): Promise<void> {
+    const run = async () => {
+      const options = { name: 'test', modules: Object.values(this.modules), checkReplay: false }
+      this.host = (await this.cluster.host(options)) as SimHost
+      this.app = await this.cluster.app({ name: 'test' })
+      await body(this)
+    }
+    await this.cluster.run(run, { timeout: '5m' })
+  }
+
+  /** Starts visits at a multiple of the capacity, until `isOver`. */
+  async offer(load: number, visit: (user: string) => Promise<unknown>, isOver: () => boolean): Promise<Visit[]> {
+    const { clock } = this.cluster
+    const visits: Promise<Visit>[] = []
+    while (!isOver()) {
+      const startMs = clock.now()
+      const ended = (code: string) => ({ code, latencyMs: clock.now() - startMs })
+      visits.push(
+        visit(`user-${visits.length % USERS}`).then(
+          () => ended('OK'),
+          ({ code }) => ended(code),
+        ),
+      )
+      await clock.sleep(this.#workMs / load)
+    }
+    return Promise.all(visits)
+  }
+
+  after(ms: number): () => boolean {
+    const endMs = this.cluster.clock.now() + ms
+    return () => this.cluster.clock.now() >= endMs
+  }
+
+  /** Serves HTTP and sockets in a process, and returns the ways to visit it. */
+  serve(server: SimHost = this.host) {
+    const { process, scheduler } = server
+    const random = new SeededRandom(1)
+    const exposures = [expose(this.modules.Account, { commands: ['visit'], authorize: 'everybody' })]
+    const service = new HttpService(
+      {
+        app: server,
+        name: 'test',
+        graceMs: 0,
+        clock: process.clock,
+        scheduler,
+        random,
+        logger: { log: (_, message) => server.logs.push(message) },
+        userCode: { runEntity: (_, action) => action(), runHandler: (_, action) => action() },
+        limits: gatewayLimits,
+        newRunId: () => server.idempotencyKey(),
+      },
+      { expose: exposures, authenticate: ({ headers }) => headers.get('authorization') },
+    )
+    const handler = createHandler(service)
+    const post = (user: string, { id = user, key = '', signal = null as AbortSignal | null } = {}) => {
+      const headers = {
+        authorization: user,
+        'content-type': 'application/json',
+        ...(key && { 'idempotency-key': key }),
+      }
+      const request = new Request(`http://localhost/account/${id}/visit`, { method: 'POST', headers, signal })
+      return new Promise<Response>((resolve) => process.enter(() => resolve(handler.fetch(request))))
+    }
+    const http = async (user: string, id = user) => {
+      const response = await post(user, { id })
+      const body = await response.json()
+      if (!response.ok) throw body
+    }
+    const traffic = { calls: 0 }
+    const accept: AcceptSocket = (port, handshake) => {
+      const session = service.acceptSocket(port, handshake)
+      return {
+        onFrame(text) {
+          traffic.calls += text?.match(/"op":"call"/g)?.length ?? 0
+          process.enter(() => session.onFrame(text))
+        },
+        onClose: (isClean) => process.enter(() => session.onClose(isClean)),
+      }
+    }
+    const clock = { monotonicMs: this.cluster.clock.now, setTimer: this.cluster.clock.setTimer }
+    const ports = { clock, random, openSocket: (protocols: string[]) => new MemorySocket(clock, protocols, accept) }
+    const open = (user: string) =>
+      createClient<{ expose: typeof exposures }>(ports, { token: () => user, timeout: TIMEOUT_MS })
+    const pages = new Map<string, ReturnType<typeof open>>()
+    const socket = (user: string) => {
+      const page = pages.get(user) ?? open(user)
+      pages.set(user, page)
+      return page.entity('account', user).visit()
+    }
+    return { post, http, socket, traffic }
+  }
+}
+
+export function idsUpTo(count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `item-${at}`)
+}

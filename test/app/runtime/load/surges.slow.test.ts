@@ -1,0 +1,107 @@
+import { expect, it } from 'vitest'
+import { definitionOf } from '../../../../src/app/model/entity/definition.js'
+import { readShardRecords } from '../../../../src/app/runtime/storage/inspect/lists.js'
+import { readAppHealth } from '../../../../src/platform/deploy/health.js'
+import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
+import { defineModules, idsUpTo, LoadWorld } from './fixtures.js'
+
+const WORK_MS = 10
+const SURGE_MS = 6_000
+
+const PATHS: Record<string, (world: LoadWorld) => (user: string) => Promise<unknown>> = {
+  sockets: (world) => world.serve().socket,
+  HTTP: (world) => world.serve().http,
+  'sockets of another process': (world) => world.serve(world.app as SimHost).socket,
+  'HTTP of another process': (world) => world.serve(world.app as SimHost).http,
+  'HTTP to one entity'(world) {
+    const { http } = world.serve()
+    return (user) => http(user, 'popular')
+  },
+}
+
+it.each(Object.entries(PATHS))('serves what it can of a surge over %s, refuses the rest, and recovers', (_, open) =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const visit = open(world)
+    const visits = await world.offer(3, visit, world.after(SURGE_MS))
+    const answers = visits.filter(({ code }) => code === 'OK').length
+    expect(new Set(visits.map(({ code }) => code))).toEqual(new Set(['OK', 'OVERLOADED']))
+    expect(world.ran.visits).toBe(answers)
+    expect(answers).toBeGreaterThan((0.9 * SURGE_MS) / WORK_MS)
+    expect(Math.max(...visits.map(({ latencyMs }) => latencyMs))).toBeLessThan(2_500)
+    const later = await world.offer(0.3, visit, world.after(1_000))
+    expect(later.filter(({ code, latencyMs }) => code !== 'OK' || latencyMs > 100)).toEqual([])
+  }),
+)
+
+it('lets pages retry only a small part of a surge', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { socket, traffic } = world.serve()
+    const visits = await world.offer(3, socket, world.after(2 * SURGE_MS))
+    expect(traffic.calls / visits.length).toBeGreaterThan(1)
+    expect(traffic.calls / visits.length).toBeLessThan(1.5)
+  }))
+
+it("completes a burst of the app's own calls, each once", () =>
+  new LoadWorld(WORK_MS).run(async ({ app, modules, ran }) => {
+    await Promise.all(idsUpTo(600).map((id) => app.entity(modules.Account, id).visit()))
+    expect(ran.visits).toBe(600)
+  }))
+
+/** Queues requests of visitors without an address, which an HTTP request of these tests then waits behind. */
+function queueRequests({ host }: LoadWorld, forMs: number): void {
+  for (let ms = 0; ms < forMs; ms += WORK_MS)
+    host.scheduler.request('network ', { run: () => host.process.spend(WORK_MS), refuse() {} })
+}
+
+it.each([
+  { key: '', mayHaveBeenApplied: false },
+  { key: 'order-1', mayHaveBeenApplied: true },
+])('says when to retry, and whether a refused call with the key $key may have run', ({ key, mayHaveBeenApplied }) =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { post } = world.serve()
+    await post('ann', { key })
+    queueRequests(world, 3_000)
+    const response = await post('ann', { key })
+    expect([response.status, response.headers.get('retry-after')]).toEqual([503, '1'])
+    expect(await response.json()).toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied })
+  }),
+)
+
+it('does not begin a request whose client has gone', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { post } = world.serve()
+    const leaving = new AbortController()
+    queueRequests(world, 500)
+    post('ann', { signal: leaving.signal }).catch(() => {})
+    world.cluster.clock.setTimer(100, () => leaving.abort())
+    await post('bob')
+    await world.cluster.clock.sleep('1s')
+    expect(world.ran.visits).toBe(1)
+  }))
+
+it('reports an overload with its longest queue, until it has passed', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { cluster, app } = world
+    const read = () => readAppHealth({ db: cluster.db, nowMs: app.nowMs(), mayRead: async () => true }, 'test')
+    await world.offer(3, world.serve().http, world.after(4_000))
+    const problems = [{ kind: 'overloaded', cause: expect.stringContaining('the longest queue is "requests"') }]
+    expect(await read()).toMatchObject({ state: 'active', problems })
+    await cluster.clock.sleep('12s')
+    expect((await read()).problems).toEqual([])
+  }))
+
+it('leaves a busy host its shards', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { cluster, app, modules } = world
+    await cluster.host({ name: 'test', modules: Object.values(defineModules(() => {})) })
+    await cluster.clock.sleep('3s')
+    const { shards } = definitionOf(modules.Invoice)
+    const readClaims = async () =>
+      (await readShardRecords(cluster.db, { app: 'test', type: 'invoice', shards })).map((record) => record?.claimId)
+    const dueMs = app.nowMs() + 2_000
+    await Promise.all(idsUpTo(1_200).map((id) => app.entity(modules.Invoice, id).billAt(dueMs)))
+    const before = await readClaims()
+    await cluster.clock.sleep('15s')
+    expect(world.ran.items * WORK_MS).toBeGreaterThan(4_000)
+    expect(await readClaims()).toEqual(before)
+  }))
