@@ -2,12 +2,15 @@ import type { Clock } from '../../../common/base/ports.js'
 import type { Overload } from '../../model/entity/rows.js'
 import { type Work, WorkQueue } from './work-queue.js'
 
-/** Work begins for this long, and then the event loop gets to its I/O and timers. */
-const SLICE_MS = 10
+/** Work begins for this long, and then the event loop gets to its I/O. Shorter slices would make commits smaller. */
+const SLICE_MS = 50
+/** A call crosses several slices, so background work gets shorter ones for `INTERACTIVE_MS` after a call or tick. */
+const SHORT_SLICE_MS = 15
+const INTERACTIVE_MS = 1_000
 /** Work that is cheaper in bulk, such as the calls to one entity, may stretch a slice to this length. */
-const STRETCHED_SLICE_MS = 50
+const STRETCHED_SLICE_MS = 100
 /** The iterations of the event loop between two slices. Node.js accepts only one connection in each. */
-const POLLS = 16
+const POLLS = { count: 48, msMax: 25 }
 /** The part of the time that background work gets however many calls and requests wait. */
 const BACKGROUND_SHARE = 0.1
 /** A waiting request is admitted after this many calls, so that the app's own calls cannot lock its visitors out. */
@@ -52,6 +55,7 @@ export class HostScheduler {
   /** How far background work is behind its share. */
   #backgroundOwedMs = 0
   #callsSinceRequest = 0
+  #interactiveUntilMs = Number.NEGATIVE_INFINITY
   #lastRefusal: { readonly atMs: number; readonly overload: Overload } | null = null
 
   constructor(clock: Clock) {
@@ -72,8 +76,14 @@ export class HostScheduler {
     return refusal !== null && nowMs - refusal.atMs < OVERLOAD_MS ? refusal.overload : null
   }
 
+  /** Says that somebody is waiting for this host right now, as the players of a ticking entity do. */
+  markInteractive(): void {
+    this.#interactiveUntilMs = this.#clock.monotonicMs() + INTERACTIVE_MS
+  }
+
   /** Schedules a call or query. Clients take turns. */
   call(client: string, work: Work): void {
+    this.markInteractive()
     if (this.#calls.size === 0 && this.#hasTime()) work.run()
     else this.#calls.push(client, work, this.#clock.monotonicMs())
   }
@@ -86,7 +96,9 @@ export class HostScheduler {
 
   /** Schedules background work. Each source of each type takes its turn. */
   background(source: BackgroundSource, type: string, work: Work): void {
-    if (this.#size === 0 && this.#hasTime()) work.run()
+    // What follows directly from background work shares its turn, and so its commit, like a run's start and first step.
+    const isNext = this.#size === 0 || this.#running?.queue === this.#background
+    if (isNext && this.#hasBackgroundTime()) work.run()
     else this.#background.push(`${source} of ${type}`, work, this.#clock.monotonicMs())
   }
 
@@ -107,6 +119,15 @@ export class HostScheduler {
     return this.#sliceAgeMs() < SLICE_MS
   }
 
+  #hasBackgroundTime(): boolean {
+    const isInteractive = this.#clock.monotonicMs() < this.#interactiveUntilMs
+    return this.#sliceAgeMs() < (isInteractive ? SHORT_SLICE_MS : SLICE_MS)
+  }
+
+  #mayRunNext(): boolean {
+    return this.#foregroundSize > 0 ? this.#hasTime() : this.#background.size > 0 && this.#hasBackgroundTime()
+  }
+
   /** Begins a slice if the scheduler is idle. */
   #sliceAgeMs(): number {
     const nowMs = this.#clock.monotonicMs()
@@ -123,7 +144,7 @@ export class HostScheduler {
    */
   #deferSlice(): void {
     // Callbacks that find the slice used up are wasted, so their number follows what the last slice has needed.
-    const count = Math.min(this.#size, 2 * this.#taken + 8)
+    const count = Math.min(this.#size, 2 * this.#taken + 64)
     this.#clock.defer(this.#beginSlice)
     for (let at = 0; at < count; at++) this.#clock.defer(this.#runNext)
     this.#clock.defer(this.#endSlice)
@@ -136,7 +157,7 @@ export class HostScheduler {
 
   readonly #runNext = (): void => {
     this.#chargeRunning()
-    if (this.#size === 0 || !this.#hasTime()) return
+    if (!this.#mayRunNext()) return
     const queue = this.#nextQueue()
     const { key, work } = queue.shift()
     if (queue === this.#calls) this.#callsSinceRequest++
@@ -153,7 +174,7 @@ export class HostScheduler {
       return
     }
     const nowMs = this.#clock.monotonicMs()
-    this.#poll({ count: this.#hasTime() ? 0 : POLLS, untilMs: nowMs + SLICE_MS })
+    this.#poll({ count: this.#mayRunNext() ? 0 : POLLS.count, untilMs: nowMs + POLLS.msMax })
     this.#refuseOverdue(nowMs)
   }
 

@@ -165,10 +165,10 @@ export class LoadWorld {
     const open = (user: string) =>
       createClient<{ expose: typeof exposures }>(ports, { token: () => user, timeout: TIMEOUT_MS })
     const pages = new Map<string, ReturnType<typeof open>>()
-    const socket = (user: string) => {
+    const socket = (user: string, id = user) => {
       const page = pages.get(user) ?? open(user)
       pages.set(user, page)
-      return page.entity('account', user).visit()
+      return page.entity('account', id).visit()
     }
     return { post, http, socket, traffic }
   }

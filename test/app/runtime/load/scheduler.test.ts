@@ -36,7 +36,7 @@ it('lets a timer fire between two slices', async () => {
   const fired = new Promise((resolve) => process.clock.setTimer(100, () => resolve(time.nowMs)))
   submit('call', 'a', { count: 200 })
   await time.runUntil(500)
-  expect(await fired).toBeLessThanOrEqual(110)
+  expect(await fired).toBeLessThanOrEqual(150)
 })
 
 it('gives background work a tenth of the time while requests wait', async () => {
@@ -57,17 +57,17 @@ it('gives each type the same time, whatever its work costs', async () => {
 
 it('counts the time that follows an await', async () => {
   const { time, process, scheduler, submit } = setUp()
-  submit('background', 'mail', { costMs: 10 })
+  submit('background', 'mail', { costMs: 50 })
   for (let at = 0; at < 500; at++) void scheduler.backgroundTurn('steps', 'mail').then(() => process.spend(2))
   await time.runUntil(100)
-  expect(process.clock.monotonicMs()).toBeLessThanOrEqual(110)
+  expect(process.clock.monotonicMs()).toBeLessThanOrEqual(150)
 })
 
 it("admits a request during a flood of the app's own calls", async () => {
   const { time, submit } = setUp()
   submit('call', 'app', { count: 1_000 })
   const visit = submit('request', 'ann')
-  await time.runUntil(50)
+  await time.runUntil(100)
   expect(visit.ran).toBe(1)
 })
 
@@ -102,4 +102,25 @@ it('names background work that is far behind, and drops none of it', async () =>
   expect(scheduler.overload?.queue).toBe('timers of invoice')
   await time.runUntil(13_000)
   expect([batch.ran, scheduler.overload]).toEqual([120, null])
+})
+
+it('keeps serving requests while the work between the slices never ends', async () => {
+  const { time, process, submit } = setUp()
+  const commit = () => {
+    process.spend(20)
+    process.clock.defer(commit)
+  }
+  const visits = submit('request', 'a', { count: 1_000 })
+  commit()
+  await time.runUntil(800)
+  expect(visits.ran).toBeGreaterThan(170)
+})
+
+it('interrupts background work more often after a call', async () => {
+  const { time, process, submit } = setUp()
+  const fired = new Promise((resolve) => process.clock.setTimer(60, () => resolve(time.nowMs)))
+  submit('call', 'ann')
+  submit('background', 'mail', { count: 200 })
+  await time.runUntil(500)
+  expect(await fired).toBeLessThanOrEqual(76)
 })

@@ -36,9 +36,11 @@ it.each(Object.entries(PATHS))('serves what it can of a surge over %s, refuses t
 it('lets pages retry only a small part of a surge', () =>
   new LoadWorld(WORK_MS).run(async (world) => {
     const { socket, traffic } = world.serve()
-    const visits = await world.offer(3, socket, world.after(2 * SURGE_MS))
+    // A call that follows a refused one to the same entity is sent again too, which is no retry.
+    const visit = (user: string) => socket(user, `at-${world.cluster.clock.now()}`)
+    const visits = await world.offer(3, visit, world.after(SURGE_MS))
     expect(traffic.calls / visits.length).toBeGreaterThan(1)
-    expect(traffic.calls / visits.length).toBeLessThan(1.5)
+    expect(traffic.calls / visits.length).toBeLessThan(1.2)
   }))
 
 it("completes a burst of the app's own calls, each once", () =>

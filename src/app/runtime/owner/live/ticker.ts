@@ -73,6 +73,7 @@ export class Ticker {
   }
 
   #setTimer(): void {
+    this.#shard.host.ports.scheduler.markInteractive()
     const delayMs = (this.#lastTick + 1 - this.#nowInTicks()) * this.#live.intervalMs
     this.#cancelTimer = this.#shard.host.ports.clock.setTimer(Math.max(1, Math.ceil(delayMs)), this.#onTimer)
   }
