@@ -5,6 +5,7 @@ import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { scheduleHostFaults } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP } from './model.js'
+import { scheduleOverload } from './overload.js'
 import type { World } from './world.js'
 
 /** Small values of these limits can block a watcher or a handler forever, so they are lifted when the faults end. */
@@ -215,6 +216,7 @@ export class Fleet {
       this.#world.count(`fault: ${kind}`)
       return true
     }
+    if (plan.overloads && plan.hostFaults.length > 0) scheduleOverload(this.#world, host, this.#untilMs)
     scheduleHostFaults(hosts, host, {
       untilMs: this.#untilMs,
       kinds: plan.hostFaults,

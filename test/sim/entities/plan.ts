@@ -14,6 +14,8 @@ export interface EntityPlan {
   readonly hosts: number
   readonly hostFaults: readonly HostFault[]
   readonly faultGapMs: number
+  /** Whether hosts get more work than they can do for a while. */
+  readonly overloads?: boolean
   /** One host is paused for more than a minute. */
   readonly isLong: boolean
   readonly deploys: boolean
@@ -89,6 +91,8 @@ export const smallLimits: Readonly<
 
 /** These limits are small in most runs, because a run of a few seconds would rarely reach their production values. */
 const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs', 'emptyLoadsPerIdScan']
+/** Mutants name their killers among the seeds up to this one, so those have no overloads. */
+const FIXED_SEEDS = 100
 const LONG_EVERY = 40
 /** The fraction of runs in which nodes join and leave. */
 const MEMBERSHIP_CHANGE_RATIO = 0.15
@@ -127,6 +131,7 @@ export function randomEntityPlan(seed: number): EntityPlan {
     thinkMs: faultDurationMs / ACTIONS / (isLong ? 2 : 1),
     limits,
     raisesVersion: random.chance(0.6),
+    overloads: seed > FIXED_SEEDS && random.chance(0.5),
   }
 }
 

@@ -1,6 +1,7 @@
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { HOST_FAULTS, scheduleHostFaults } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { scheduleOverload } from '../entities/overload.js'
 import type { World } from '../entities/world.js'
 import type { Audience } from './audience.js'
 import type { Page } from './page.js'
@@ -81,6 +82,7 @@ export function injectServerFaults({ world, servers }: Scene): void {
   }
   for (const server of servers.members)
     scheduleHostFaults(world.hosts, server, { untilMs, kinds: HOST_FAULTS, gapMs: world.plan.faultGapMs, mayInject })
+  if (world.plan.overloads) for (const server of servers.members) scheduleOverload(world, server, untilMs)
 }
 
 function somePages({ audience, random }: Scene): Page[] {

@@ -90,6 +90,7 @@ export class Servers {
       name: APP,
       graceMs: 8_000,
       clock: process.clock,
+      scheduler: server.scheduler,
       random: this.#random.fork(`${endpoint} ${this.#services.size}`),
       logger: { log: (level, message) => server.logs.push(`${level}: ${message}`) },
       userCode: { runEntity: (_, action) => action(), runHandler: (_, action) => action() },

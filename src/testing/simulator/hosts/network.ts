@@ -56,11 +56,13 @@ export class SimHostNetwork {
     }
   }
 
-  /** The process has ended, so its operating system closes its connections. Returns their number. */
+  /** The process has ended, so its operating system closes its connections. Returns how many it knew of. */
   closeAll(process: SimProcess): number {
     const open = [...this.#ends].filter(([end]) => end.process === process)
+    // A busy process may not have got to accepting a connection.
+    const known = open.filter(([end]) => end.events !== null)
     for (const [end, other] of open) this.#close(end, other)
-    return open.length
+    return known.length
   }
 
   /** Resets all connections of an endpoint. Both ends notice immediately, and data in flight is lost. */

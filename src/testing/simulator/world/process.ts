@@ -162,7 +162,7 @@ export class SimProcess {
     if (this.#suspendedAtMs !== null) this.#suspendedMs += this.clock.monotonicMs() - this.#suspendedAtMs
     this.#suspendedAtMs = null
     if (waiting.length > 0) this.#scheduler.requestMicrotaskFlush()
-    for (const action of waiting) this.enter(action)
+    for (const action of waiting) this.#run(action)
   }
 
   #makeClock(flushMicrotasks: boolean): Clock {
