@@ -94,6 +94,7 @@ const tasks = {
         about: 'the packed packages over HTTP, beside Hono and PostgreSQL',
         program: 'bench/app/deployed.js',
       },
+      load: { about: 'visitors at a fixed rate during batches, surges and a crash', program: 'bench/app/load.js' },
       flux: { about: "Flux's benchmark workflows, with and without faults", program: 'bench/app/flux.js' },
     },
   },

@@ -118,7 +118,7 @@ export async function startDev({ folder, appFile, server }: Project, scope: Scop
 }
 
 /** Runs Node.js with these arguments, and waits for its first output. */
-async function startProgram(args: readonly string[], scope: Scope, cwd?: string) {
+export async function startProgram(args: readonly string[], scope: Scope, cwd?: string) {
   const child = spawn(process.execPath, args, { cwd, stdio: ['ignore', 'pipe', 'inherit'] })
   const exited = once(child, 'exit')
   const stop = async () => {

@@ -1,0 +1,69 @@
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { fileURLToPath } from 'node:url'
+import { THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
+import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
+import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
+import { type App, createApp } from '../../../src/app/index.js'
+import { connect } from '../../../src/client/index.js'
+import { freePorts } from '../../../src/common/process/free-ports.js'
+import { startProgram } from '../deployed/servers.js'
+import { withChildren } from '../process-stats.js'
+
+/** Read before this process is pinned. */
+const CORES = availableParallelism()
+
+export interface Deployment {
+  /** A caller in this process. */
+  readonly app: App
+  readonly url: string
+  hostPids(): number[]
+  /** Notes the hosts that run from now on. */
+  watchHosts(): { countEnded(): number }
+}
+
+/**
+ * Deploys bench/lib/apps/load.ts. This process and the one node run on core 0. The runner and a single host share core
+ * 1, and with the default scaling they get all cores but 0.
+ */
+export async function deployApp({ isScaled }: { isScaled: boolean }, scope: Scope): Promise<Deployment> {
+  const name = isScaled ? 'scaled' : 'single'
+  pin(process.pid, '0')
+  const onCreated = (created: ProcessCluster) => scope.defer('a cluster', () => created.stop())
+  const { endpoints } = await ProcessCluster.start({ nodes: 1, onCreated })
+  const cli = (...args: string[]) => [THIS_BUILD.cliPath, ...args, '--endpoints', endpoints.join()]
+  const [port] = await freePorts(1)
+  const runner = await startProgram(cli('runner', '--spares', '0', '--http', `${name}=${port}`), scope)
+  pin(runner.pid, isScaled ? `1-${CORES - 1}` : '1')
+  const file = fileURLToPath(new URL('../apps/load.js', import.meta.url))
+  execFileSync(process.execPath, cli('deploy', file, '--app', name, '--min-healthy-time', '0s'), { stdio: 'pipe' })
+  const db = await connect({ endpoints })
+  scope.defer('a client', () => db.close())
+  const app = await createApp(db, { name, timeout: '1m' })
+  scope.defer('a caller', () => app.close())
+  const hostPids = () => withChildren([runner.pid]).filter(isHost)
+  const watchHosts = () => {
+    const seen = new Set(hostPids())
+    const timer = setInterval(() => {
+      for (const pid of hostPids()) seen.add(pid)
+    }, 1_000)
+    scope.defer('the watch of hosts', () => clearInterval(timer))
+    return { countEnded: () => [...seen].filter((pid) => !existsSync(`/proc/${pid}`)).length }
+  }
+  return { app, url: `http://127.0.0.1:${port}`, hostPids, watchHosts }
+}
+
+/** The children that the process starts later inherit its cores. */
+function pin(pid: number, cores: string): void {
+  execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', cores, String(pid)])
+}
+
+function isHost(pid: number): boolean {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('child/main.js')
+  } catch {
+    // The process has just ended.
+    return false
+  }
+}

@@ -1,0 +1,159 @@
+import { Agent, request } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { WebSocket } from 'ws'
+import type { App } from '../../../src/app/index.js'
+import { type ClientError, connect } from '../../../src/browser/index.js'
+import { Account, type default as config } from '../apps/load.js'
+
+const USERS = 400
+const TIMEOUT_MS = 5_000
+const WAITING_CALLERS = 64
+
+/** `failed` is a timeout or any other error, after which the call may have run. */
+type Outcome = 'answered' | 'refused' | 'failed'
+export type Transport = 'http' | 'sockets'
+
+export interface Visit {
+  readonly outcome: Outcome
+  /** Counted from when the call was due, so that a late generator hides no delay. */
+  readonly latencyMs: number
+}
+
+/** Calls the app as many users, and remembers what each call was told. */
+export class Visitors {
+  readonly #url: string
+  readonly #transport: Transport
+  /** A call takes an idle connection, or opens one. They are closed before the server would do that. */
+  readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: 10_000, timeout: 2_000 })
+  readonly #pages
+  /** By the number of the call. */
+  readonly #outcomes: Outcome[] = []
+
+  constructor(url: string, transport: Transport) {
+    this.#url = url
+    this.#transport = transport
+    this.#pages = Array.from({ length: USERS }, (_, user) =>
+      connect<typeof config>(url, { WebSocket, token: () => userOf(user), timeout: TIMEOUT_MS }),
+    )
+  }
+
+  /** Returns the answers per second of callers who wait for each one. */
+  async measureCapacity(seconds: number): Promise<number> {
+    const startMs = performance.now()
+    let answers = 0
+    const keepCalling = async () => {
+      while (performance.now() - startMs < 1_000 * seconds) {
+        const { outcome } = await this.#visit(performance.now())
+        if (outcome === 'answered') answers++
+      }
+    }
+    await Promise.all(Array.from({ length: WAITING_CALLERS }, keepCalling))
+    return (1_000 * answers) / (performance.now() - startMs)
+  }
+
+  /** Starts calls at a fixed rate until `end` resolves, and returns them without waiting for the last ones. */
+  async offer(perSecond: number, end: Promise<unknown>): Promise<Promise<Visit>[]> {
+    const visits: Promise<Visit>[] = []
+    let dueMs = performance.now()
+    const timer = setInterval(() => {
+      for (const nowMs = performance.now(); dueMs <= nowMs; dueMs += 1_000 / perSecond) visits.push(this.#visit(dueMs))
+    }, 2)
+    await end.finally(() => clearInterval(timer))
+    return visits
+  }
+
+  /** Throws unless every answered call is stored once, no refused one is stored, and no other one is stored twice. */
+  async verify(app: App): Promise<void> {
+    const counts = new Map<number, number>()
+    for (let user = 0; user < USERS; user++) {
+      const calls = await app.entity(Account, userOf(user)).query('calls')
+      for (const call of calls) counts.set(call, (counts.get(call) ?? 0) + 1)
+    }
+    const allowed = { answered: [1], refused: [0], failed: [0, 1] }
+    for (const [call, outcome] of this.#outcomes.entries()) {
+      const count = counts.get(call) ?? 0
+      if (!allowed[outcome].includes(count)) throw new Error(`call ${call} was ${outcome}, but ran ${count} times`)
+    }
+  }
+
+  close(): void {
+    for (const page of this.#pages) page.close()
+    this.#agent.destroy()
+  }
+
+  async #visit(dueMs: number): Promise<Visit> {
+    const call = this.#outcomes.length
+    this.#outcomes.push('failed')
+    const outcome = await (this.#transport === 'http' ? this.#post(call) : this.#send(call))
+    this.#outcomes[call] = outcome
+    return { outcome, latencyMs: performance.now() - dueMs }
+  }
+
+  async #send(call: number): Promise<Outcome> {
+    try {
+      await this.#pages[call % USERS]!.entity('account', userOf(call)).visit(call)
+      return 'answered'
+    } catch (error) {
+      return (error as ClientError).code === 'OVERLOADED' ? 'refused' : 'failed'
+    }
+  }
+
+  #post(call: number): Promise<Outcome> {
+    const user = userOf(call)
+    const headers = { 'content-type': 'application/json', authorization: user }
+    const outgoing = request(`${this.#url}/account/${user}/visit`, { agent: this.#agent, method: 'POST', headers })
+    const timer = setTimeout(() => outgoing.destroy(), TIMEOUT_MS)
+    return new Promise<Outcome>((resolve) => {
+      outgoing.on('error', () => resolve('failed'))
+      outgoing.on('response', (response) => {
+        response.resume()
+        if (response.statusCode === 200) resolve('answered')
+        else resolve('retry-after' in response.headers ? 'refused' : 'failed')
+      })
+      outgoing.end(`[${call}]`)
+    }).finally(() => clearTimeout(timer))
+  }
+}
+
+function userOf(call: number): string {
+  return `user-${call % USERS}`
+}
+
+/** Opens pages that each watch a view, calls `crash`, and returns how long each took to be served again. */
+export async function reconnectCrowd(url: string, size: number, crash: () => void) {
+  let handshakes = 0
+  class CountedSocket extends WebSocket {
+    constructor(address: string, protocols: string[]) {
+      super(address, protocols)
+      handshakes++
+    }
+  }
+  const pages = Array.from({ length: size }, (_, page) =>
+    connect<typeof config>(url, { WebSocket: CountedSocket, token: () => `page-${page}`, timeout: '1m' }),
+  )
+  try {
+    const accounts = pages.map((page, at) => page.entity('account', `page-${at % USERS}`))
+    for (let at = 0; at < size; at += WAITING_CALLERS) {
+      const group = accounts.slice(at, at + WAITING_CALLERS)
+      await Promise.all(group.map((account) => new Promise((resolve) => account.watch('calls', resolve))))
+    }
+    await sleep(4_000)
+    handshakes = 0
+    const crashedMs = performance.now()
+    crash()
+    const timeReturn = async (account: (typeof accounts)[number]): Promise<number> => {
+      try {
+        await account.query('calls')
+        return performance.now() - crashedMs
+      } catch (error) {
+        if ((error as ClientError).code !== 'OVERLOADED') throw error
+        await sleep(1_000)
+        return timeReturn(account)
+      }
+    }
+    const backAfterMs = await Promise.all(accounts.map(timeReturn))
+    return { backAfterMs, handshakes }
+  } finally {
+    for (const page of pages) page.close()
+  }
+}
