@@ -45,6 +45,7 @@ export class Connection {
   /** Whether a socket has had a named caller since the page last called `reconnect`. */
   #hadLogin = false
   #failures = 0
+  #openMs = OPEN_MS
   #attachedMs = 0
   /** Cancels the timeout of the attempt, or the wait before the next one. */
   #cancelTimer = () => {}
@@ -102,7 +103,11 @@ export class Connection {
     this.#abandonAttempt()
     const attempt: { link?: Link; token?: string } = {}
     this.#attempt = attempt
-    this.#setTimer(OPEN_MS, () => this.#retry())
+    this.#setTimer(this.#openMs, () => {
+      // The server may be working through a crowd, and each new attempt joins the end of its queue.
+      this.#openMs = 2 * OPEN_MS
+      this.#retry()
+    })
     try {
       attempt.token = (await this.#getToken?.()) ?? ''
     } catch (error) {
@@ -143,6 +148,7 @@ export class Connection {
     this.#user.onDetached(true)
     this.link = link
     this.#newest = link
+    this.#openMs = OPEN_MS
     this.caller = caller
     this.#token = token
     this.#hadLogin ||= caller !== null

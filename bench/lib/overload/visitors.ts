@@ -135,7 +135,9 @@ export async function reconnectCrowd(url: string, size: number, crash: () => voi
     const accounts = pages.map((page, at) => page.entity('account', `page-${at % USERS}`))
     for (let at = 0; at < size; at += WAITING_CALLERS) {
       const group = accounts.slice(at, at + WAITING_CALLERS)
-      await Promise.all(group.map((account) => new Promise((resolve) => account.watch('calls', resolve))))
+      await Promise.all(
+        group.map((account) => new Promise((resolve) => account.watch('calls', resolve, { onError() {} }))),
+      )
     }
     await sleep(4_000)
     handshakes = 0

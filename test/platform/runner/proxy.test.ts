@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
 import { listenOn } from '../../../src/app/http/server.js'
 import { HttpProxy } from '../../../src/platform/runner/node/proxy.js'
@@ -55,4 +56,25 @@ it('skips a malformed address on a public port', async () => {
   const lost = new AbortController().signal
   const { url } = await startProxy(async () => [{ address: 'nonsense', lost }], 10, seeminglyPublic)
   expect((await fetch(url)).status).toBe(503)
+})
+
+it('lets its event loop run while it connects a crowd to a new host', async () => {
+  const crowd = 40
+  const host = createServer((_, response) => response.end())
+  onTestFinished(() => void host.close())
+  const lost = new AbortController().signal
+  const gateways = once(host, 'listening').then(() => [
+    { address: `127.0.0.1:${(host.address() as AddressInfo).port}`, lost },
+  ])
+  const limits = { sharedWaitingMax: crowd, waitingMax: 1, waitMs: 60_000, connectionsMax: 2 * crowd }
+  const proxy = new HttpProxy({ httpAddresses: () => gateways }, 'shop', limits)
+  onTestFinished(() => proxy.close())
+  const url = `http://${await proxy.listen(ANY_PORT)}`
+  const statuses = Array.from({ length: crowd }, async () => (await fetch(url)).status)
+  await expect.poll(() => proxy.waiting).toBe(crowd)
+
+  await listenOn(host, ANY_PORT, 'a host')
+  while (proxy.waiting === crowd) await new Promise(setImmediate)
+  expect(proxy.waiting).toBeGreaterThan(0)
+  expect(await Promise.all(statuses)).toEqual(Array(crowd).fill(200))
 })

@@ -136,7 +136,7 @@ class PendingUpgrade {
   #allowsCredentials = true
   /** The first chunk of the response, which has all its headers. */
   #responseStart = ''
-  #cancelTimer = () => {}
+  #stopWaiting = () => {}
 
   constructor(upgrade: UpgradeArguments, handlers: readonly SocketUpgrades[]) {
     this.#upgrade = upgrade
@@ -180,7 +180,7 @@ class PendingUpgrade {
 
   /** Creates a response that goes nowhere. If it ends before the route was reached, its status is the refusal. */
   #createResponse(): ServerResponse {
-    const [request] = this.#upgrade
+    const [request, socket] = this.#upgrade
     const { clock, limits } = this.#handlers[0]!.deps.shared
     const write = (chunk: Buffer, _encoding: string, done: () => void) => {
       this.#responseStart ||= chunk.toString('latin1')
@@ -194,7 +194,14 @@ class PendingUpgrade {
       if (this.#accepted !== null) this.#complete(...this.#accepted)
       else this.#refuse(refusalFor(response.headersSent ? response.statusCode : 504))
     })
-    this.#cancelTimer = clock.setTimer(limits.hookMs, () => sink.destroy())
+    const giveUp = () => sink.destroy()
+    const cancelTimer = clock.setTimer(limits.hookMs, giveUp)
+    // A page may leave while its handshake waits for a busy host.
+    socket.once('end', giveUp)
+    this.#stopWaiting = () => {
+      cancelTimer()
+      socket.off('end', giveUp)
+    }
     return response
   }
 
@@ -204,7 +211,7 @@ class PendingUpgrade {
   }
 
   #complete(handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>): void {
-    this.#cancelTimer()
+    this.#stopWaiting()
     for (const { pending } of this.#handlers) pending.delete(this.#id)
     handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol }, this.#cookieLines())
   }

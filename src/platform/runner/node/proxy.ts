@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { networkOf } from '../../../app/http/admission/client-address.js'
 import { drainPreamble, proxyPreamble } from '../../../app/http/admission/connections.js'
 import { listenOn } from '../../../app/http/server.js'
+import { Fifo } from '../../../app/runtime/base/fifo.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { type HostPort, isLoopback, parseAddress } from '../../../common/process/addresses.js'
 import type { HostGateway, Runner } from '../types.js'
@@ -14,6 +15,11 @@ import { dial } from './dial.js'
  */
 const LIMITS = { sharedWaitingMax: 10_000, waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
 const CONNECT_TIMEOUT_MS = 2_000
+/**
+ * The connections that are opened in one iteration of the event loop. Opening those of a whole crowd at once can take
+ * longer than `CONNECT_TIMEOUT_MS`. They would all time out before the runner saw them succeed, again and again.
+ */
+const DIALS_PER_ITERATION = 8
 const RETRY_DELAY_MS = 50
 /** How long a client may take to read the rest of a response, after the other side has closed. */
 const LINGER_MS = 5_000
@@ -39,6 +45,7 @@ export class HttpProxy {
   readonly #clients = new Set<Socket>()
   readonly #upstreams = new Set<Upstream>()
   readonly #waitingByNetwork = new Map<string, number>()
+  readonly #dials = new Fifo<() => void>()
   #isLoopback = false
 
   constructor(runner: Pick<Runner, 'httpAddresses'>, app: string, limits = LIMITS) {
@@ -85,7 +92,8 @@ export class HttpProxy {
     client.on('error', () => {})
     client.once('close', () => {
       this.#clients.delete(client)
-      wait.abort()
+      // Without a reason, each abort would create an error.
+      wait.abort(null)
     })
     const { remoteAddress } = client
     if (remoteAddress === undefined) return void client.destroy()
@@ -133,12 +141,23 @@ export class HttpProxy {
       for (const gateway of gateways) {
         // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
         if (!this.#isLoopback && !isOutsideLoopback(gateway)) continue
+        await this.#turnToDial()
         const socket = await connectTo(gateway, signal)
         if (socket !== null) return { gateway, socket }
       }
       await sleep(RETRY_DELAY_MS)
     }
     return null
+  }
+
+  #turnToDial(): Promise<void> {
+    if (this.#dials.size === 0) setImmediate(this.#releaseDials)
+    return new Promise((resolve) => this.#dials.push(resolve))
+  }
+
+  readonly #releaseDials = (): void => {
+    for (let count = 0; count < DIALS_PER_ITERATION; count++) this.#dials.shift()?.()
+    if (this.#dials.size > 0) setImmediate(this.#releaseDials)
   }
 
   /** Responds with 503, except to a TLS client, for which the runner has no certificate. */
