@@ -17,7 +17,6 @@ import { onLimiterResponse } from '../effects/permits.js'
 import { placeValue } from '../effects/results.js'
 import { dropSuccessor, successorCommands } from '../effects/successor.js'
 import { describeFailure, fromStepError } from '../errors/failure.js'
-import { VERSION_CHANGED } from '../graphs/versions.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from '../rows/large-values.js'
 import { type ChildTag, childCommands } from '../state/child-protocol.js'
@@ -64,7 +63,7 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   const { tag } = childCommands.startChild.parse(message.args)
   const event = openChildEvent(ctx, tag, `${message.type}/${message.to}`)
   if (event === null) return
-  if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
+  if ('rejected' in outcome && outcome.rejected === 'VERSION_CHANGED')
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   if (!isUnknown(outcome)) return ctx.emit('childFailed', { ...event, ...failure })
   // The outcome of the start is unknown. But a child is not deleted before its parent has its outcome, and this run is

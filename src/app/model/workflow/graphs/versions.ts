@@ -12,9 +12,6 @@
 import { RejectedError } from '../../entity/outcome.js'
 import { hasChildren, type NodeSpec } from './graph.js'
 
-/** The code with which a child is refused. Its parent waits, and tries again. */
-export const VERSION_CHANGED = 'VERSION_CHANGED'
-
 /** The highest version of each task and workflow in some set, under keys such as `task charge`. */
 export type Versions = Readonly<Record<string, number>>
 
@@ -83,7 +80,7 @@ export function expectPinnedVersions(nodes: readonly NodeSpec[], pins: VersionPi
 }
 
 export function versionChanged(problem: string): RejectedError {
-  return new RejectedError(VERSION_CHANGED, problem)
+  return new RejectedError('VERSION_CHANGED', problem)
 }
 
 function highestVersions(all: readonly Versions[]): Versions {
