@@ -40,6 +40,8 @@ export class Exchange {
   status: number | null = null
   /** Set if errors are sent as server-sent events. */
   stream: 'view' | 'output' | undefined
+  /** Whether `drain` has been called. A request that it has spared must not begin a long wait. */
+  isDraining = false
   #isInterrupted = false
   #isQueued = false
   /** It is created on demand, because a signal is expensive to create and to abort, and only streams need one. */
@@ -92,6 +94,7 @@ export class Exchange {
 
   /** Prepares for shutdown. Streams and waits end at once, but a request that is queued or still arriving is served. */
   drain(): void {
+    this.isDraining = true
     const isPending = this.#failUpload !== null || (this.#isQueued && this.stream === undefined)
     if (!isPending) this.interrupt()
     else this.headers.Connection = 'close'
@@ -114,15 +117,19 @@ export class Exchange {
 
   /** Like `admit`, for the request itself, which counts toward its client's rate, and waits for its turn. */
   async admitCall({ isHandshake = false } = {}): Promise<void> {
-    if (this.#isInterrupted) throw stoppingError()
-    if (this.shared.isPaused()) throw new HoldfastError('UNAVAILABLE', 'the app is paused; try again later')
+    this.#expectServing()
     this.ticket.admitCall()
     this.trackMemory(this.ticket.admitInput(this.viewArguments))
     this.#isQueued = true
     await awaitTurn(this.shared.scheduler, { address: this.ticket.address, isHandshake })
     this.#isQueued = false
-    // The client may have gone meanwhile.
+    // The client may have gone meanwhile, or the app may have been paused.
+    this.#expectServing()
+  }
+
+  #expectServing(): void {
     if (this.#isInterrupted) throw stoppingError()
+    if (this.shared.isPaused()) throw new HoldfastError('UNAVAILABLE', 'the app is paused; try again later')
   }
 
   /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */

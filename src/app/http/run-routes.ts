@@ -263,6 +263,7 @@ async function serveResult(context: RunContext): Promise<void> {
 
 async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: number): Promise<void> {
   const { id } = run
+  if (exchange.isDraining) exchange.interrupt()
   const [outcome] = await Promise.allSettled([exchange.unlessInterrupted(run.result({ timeout }))])
   // The caller may have lost its access while it was waiting.
   await access.renew({ operation: 'result', id }, 'view')

@@ -327,8 +327,8 @@ export class HttpService {
 
   #sendError(exchange: Exchange, error: unknown): Promise<void> {
     const problem = toErrorResponse(toKnownError(error, this.shared.logError))
-    // A request with a key may be a retry, and a refusal does not look up whether an earlier attempt has run.
-    if (isShed(error) && exchange.request.headers.has('idempotency-key')) problem.body.mayHaveBeenApplied = true
+    // A request with a key or a run's id may be a retry, and a refusal does not look up the earlier attempts.
+    if (isShed(error) && mayBeRetry(exchange.request)) problem.body.mayHaveBeenApplied = true
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)
@@ -336,6 +336,10 @@ export class HttpService {
       exchange.headers[CHALLENGE[0]] = CHALLENGE[1]
     return exchange.sendJson(problem.status, problem.body)
   }
+}
+
+function mayBeRetry({ method, headers }: Request): boolean {
+  return method === 'PUT' || headers.has('idempotency-key')
 }
 
 /** Throws `INVALID_ARGUMENT` if a service would refuse these options. */

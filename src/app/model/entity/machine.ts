@@ -85,6 +85,8 @@ export interface Call {
   readonly receipt?: 'keep' | 'release'
   /** Set if the call comes from an HTTP or socket client. It has that client's quotas. */
   readonly visitor?: Visitor
+  /** Lowers the call's priority on a busy host. It is not stored. */
+  readonly isFromStep?: boolean
   /** Set if the call was authorized for one particular workflow run, and must not reach another with the same id. */
   readonly expectedRun?: ExpectedRun
   /** For a signal or an update, the hash of the value that an access rule has seen. The run must get the same. */

@@ -18,10 +18,17 @@ const CALLS_PER_REQUEST = 8
 /** A host counts as overloaded for this long after a refusal, and while any work has waited this long. */
 const OVERLOAD_MS = 10_000
 
+/**
+ * The client of all calls that steps make. They are not background work, because a visitor's call to the same entity
+ * may wait behind one. But unlike other calls they complete no admitted request, and so hold up no new one.
+ */
+export const STEPS_CLIENT = 'steps'
+
 /** Every source of background work. `maintenance` is cleanup, and the other reads that no call waits for. */
 export type BackgroundSource =
   | 'starts'
   | 'jobs'
+  | 'turns'
   | 'steps'
   | 'timers'
   | 'messages'
@@ -85,13 +92,13 @@ export class HostScheduler {
   call(client: string, work: Work): void {
     this.markInteractive()
     if (this.#calls.size === 0 && this.#hasTime()) work.run()
-    else this.#calls.push(client, work, this.#clock.monotonicMs())
+    else this.#enqueue(this.#calls, client, work)
   }
 
   /** Schedules the beginning of a request from outside the process. Clients take turns. */
   request(client: string, work: Work): void {
     if (this.#foregroundSize === 0 && this.#hasTime()) work.run()
-    else this.#requests.push(client, work, this.#clock.monotonicMs())
+    else this.#enqueue(this.#requests, client, work)
   }
 
   /** Schedules background work. Each source of each type takes its turn. */
@@ -99,12 +106,17 @@ export class HostScheduler {
     // What follows directly from background work shares its turn, and so its commit, like a run's start and first step.
     const isNext = this.#size === 0 || this.#running?.queue === this.#background
     if (isNext && this.#hasBackgroundTime()) work.run()
-    else this.#background.push(`${source} of ${type}`, work, this.#clock.monotonicMs())
+    else this.#enqueue(this.#background, `${source} of ${type}`, work)
   }
 
   /** Like `background`, for the code that follows an `await`. */
   backgroundTurn(source: BackgroundSource, type: string): Promise<void> {
     return new Promise((run) => this.background(source, type, { run }))
+  }
+
+  #enqueue(queue: WorkQueue, key: string, work: Work): void {
+    // The call of a step only waits. A refused one would come back at the end of the queue, until its step fails.
+    queue.push(key, key === STEPS_CLIENT ? { run: work.run } : work, this.#clock.monotonicMs())
   }
 
   get #foregroundSize(): number {
@@ -160,7 +172,7 @@ export class HostScheduler {
     if (!this.#mayRunNext()) return
     const queue = this.#nextQueue()
     const { key, work } = queue.shift()
-    if (queue === this.#calls) this.#callsSinceRequest++
+    if (queue === this.#calls) this.#callsSinceRequest += key === STEPS_CLIENT ? CALLS_PER_REQUEST : 1
     if (queue === this.#requests) this.#callsSinceRequest = 0
     this.#taken++
     this.#running = { queue, key, startMs: this.#clock.monotonicMs() }

@@ -14,6 +14,7 @@ import type { JobId } from '../../model/workflow/jobs/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/rows/large-values.js'
 import type { Position } from '../../model/workflow/rows/output-rows.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
+import { STEPS_CLIENT } from './host-scheduler.js'
 
 /** In every version, `hello`, pings, request ids and failure replies keep their form, so that a refusal is understood. */
 export const HOST_PROTOCOL_VERSION = 7
@@ -122,6 +123,7 @@ export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly op: 'query'
   readonly isStale: boolean
   readonly visitor?: Visitor
+  readonly isFromStep?: boolean
 }
 
 /**
@@ -438,9 +440,10 @@ export function isMessage(request: HostRequest): boolean {
   return request.op === 'calls' && request.senderOutboxBytes !== undefined
 }
 
-/** Returns whose turn a request takes in the scheduler. The app's own code counts as one client for each type. */
+/** Returns whose turn a request takes in the scheduler. The app's other code counts as one client for each type. */
 export function clientOf(request: CallsRequest | QueryRequest): string {
   const sender = request.op === 'calls' ? request.calls[0] : request
+  if (sender?.isFromStep) return STEPS_CLIENT
   return sender?.visitor ? visitorKey(sender.caller, sender.visitor[0]) : `type ${request.type}`
 }
 

@@ -112,9 +112,10 @@ export class EntityHandle {
     try {
       expectId('the name of the view', view)
       const { type, id } = this.#target
-      const { caller, timeoutMs, isStale, visitor } = this.#settings
+      const { caller, timeoutMs, isStale, visitor, stepKeys } = this.#settings
       const request = { op: 'query', type, id, view, caller, args: this.#encode(values), isStale } as const
-      return this.#context.requests.query(visitor ? { ...request, visitor } : request, timeoutMs).promise
+      const origin = { ...(visitor && { visitor }), ...(stepKeys && { isFromStep: true }) }
+      return this.#context.requests.query({ ...request, ...origin }, timeoutMs).promise
     } catch (error) {
       return Promise.reject(error)
     }
@@ -136,7 +137,7 @@ export class EntityHandle {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key, visitor, gatewayUser } = this.#settings
+      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -155,6 +156,7 @@ export class EntityHandle {
         caller,
         args: this.#encode(values),
         ...(visitor && { visitor }),
+        ...(stepKeys && { isFromStep: true }),
         ...(gatewayUser !== undefined && { user: gatewayUser }),
       }
       // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,

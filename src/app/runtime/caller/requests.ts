@@ -30,6 +30,8 @@ import type { Router } from '../routing/router.js'
 const BACKOFF = { initialMs: 4, maxMs: 250 }
 /** How long a cancellation is retried. A host closes a stalled connection much sooner, unless it is paused itself. */
 const CANCELLATION_TIMEOUT_MS = 600_000
+/** An entity is overloaded only after this many partial replies in a row. One slow handler or pause causes fewer. */
+const PARTIAL_REPLIES_MAX = 5
 /** No entity has this command, so a host of any release commits a failure under the id of the call. */
 const CANCELLATION = { name: ':cancel', args: new Uint8Array(encode([])) }
 
@@ -110,6 +112,8 @@ interface CallQueue extends EntityAddress {
   /** The cancellations among the calls. Null until there has been one. */
   cancellations: Set<PendingRequest> | null
   attempt: number
+  /** How many replies in a row have left calls unanswered for lack of time. */
+  partialReplies: number
 }
 
 /**
@@ -153,7 +157,7 @@ export class RequestTracker {
     const name = `${type}/${id}`
     let queue = this.#queues.get(name)
     if (queue === undefined) {
-      queue = { name, type, id, calls: [], cancellations: null, attempt: 0 }
+      queue = { name, type, id, calls: [], cancellations: null, attempt: 0, partialReplies: 0 }
       this.#queues.set(name, queue)
       this.#sendSoon(queue)
     }
@@ -299,7 +303,8 @@ export class RequestTracker {
     for (const { pending } of sent) pending.isSent = false
     if (reply.type === 'outcomes')
       for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
-    if (reply.type === 'outcomes' && reply.isOutOfTime) this.#shedOverdue(queue)
+    queue.partialReplies = reply.type === 'outcomes' && reply.isOutOfTime ? queue.partialReplies + 1 : 0
+    if (queue.partialReplies > PARTIAL_REPLIES_MAX) this.#shedOverdue(queue)
     // With `failsFirstCall`, the failure concerns only that call, and the others are sent again at once.
     const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
     if (failsFirstCall) sent[0]!.pending.fail(reply)

@@ -2,16 +2,13 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import {
   type CallsRequest,
-  clientOf,
   DONE,
   type EventsRequest,
   failure,
   type HostRequest,
-  isMessage,
   type QueryRequest,
   type Respond,
   type RunRequest,
-  SHED,
   unavailable,
   type WatchRequest,
 } from '../base/messages.js'
@@ -24,6 +21,7 @@ import { discardMessages } from './repairs/discard-messages.js'
 import { rebuildEntity } from './repairs/rebuild.js'
 import { restoreEntity } from './repairs/restore.js'
 import { resumeEntity } from './repairs/resume.js'
+import { scheduleRequest } from './schedule-request.js'
 
 /** Passes a request that its shard has admitted to the code that serves it, as soon as the entity is not being loaded. */
 export function serveRequest(activation: Activation, request: HostRequest, respond: Respond): void {
@@ -35,7 +33,7 @@ export function serveRequest(activation: Activation, request: HostRequest, respo
   switch (request.op) {
     case 'calls':
     case 'query':
-      return schedule(activation, request, respond)
+      return scheduleRequest(activation, request, respond, () => serveScheduled(activation, request, respond))
     case 'state':
       return serveStateAt(activation, request.revision, respond)
     case 'events':
@@ -70,32 +68,8 @@ export function serveRequest(activation: Activation, request: HostRequest, respo
   }
 }
 
-/** Messages and the starts of runs are background work. Other calls, and queries, come before it. */
-function schedule(activation: Activation, request: CallsRequest | QueryRequest, respond: Respond): void {
-  const { shard } = activation
-  const { scheduler } = shard.host.ports
-  const run = () => {
-    activation.queuedRequests--
-    try {
-      serveScheduled(activation, request, respond)
-    } catch (error) {
-      shard.end(error)
-    }
-  }
-  const refuse = () => {
-    activation.queuedRequests--
-    respond(SHED)
-  }
-  activation.queuedRequests++
-  if (isMessage(request)) scheduler.background('messages', request.type, { run })
-  else if (shard.driver?.isStart?.(request)) scheduler.background('starts', request.type, { run, refuse })
-  else scheduler.call(clientOf(request), { run, refuse })
-}
-
 function serveScheduled(activation: Activation, request: CallsRequest | QueryRequest, respond: Respond): void {
   const { shard } = activation
-  // The end of the claim answers the request.
-  if (shard.phase !== 'owned') return
   if (shard.activations.get(request.id) !== activation)
     return respond(unavailable('the entity was erased while the request was waiting'))
   activation.fireQueuedTimers()

@@ -79,6 +79,7 @@ const isCall = objectOf({
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   visitor: isOptionalVisitor,
+  isFromStep: anyOf(exactly(undefined), exactly(true)),
   expectedRun: isExpectedRun,
   checkedHash: anyOf(exactly(undefined), isText),
   createsEntity: anyOf(exactly(undefined), exactly(true)),
@@ -105,6 +106,7 @@ const hasFieldsOfRequest = byOp(
       args: isArguments,
       isStale: isBoolean,
       visitor: isOptionalVisitor,
+      isFromStep: anyOf(exactly(undefined), exactly(true)),
     },
     index: {
       action: anyOf(...['page', 'count', 'status', 'rebuild', 'drop'].map(exactly)),

@@ -20,6 +20,8 @@ const BATCHES = {
     const rest = ids.slice(0, ids.length / 3)
     while (rest.length > 0) await Promise.all(rest.splice(0, 200).map(() => host.start(modules.steps)))
   },
+  'calls from steps': ({ host, modules }, ids) =>
+    Promise.all(ids.slice(0, ids.length / 3).map((id) => host.start(modules.calling, id))),
   'items of a map': ({ app, modules }, ids) => app.start(modules.mapping, ids),
   async messages({ app, modules }, ids) {
     for (let at = 0; at < ids.length; at += 100)
@@ -43,6 +45,7 @@ it.each(Object.entries<Batch>(BATCHES))('answers every visitor promptly until a 
 
 const SOURCES: Record<BackgroundSource, Batch> = {
   starts: BATCHES.runs,
+  turns: BATCHES.runs,
   steps: BATCHES.runs,
   jobs: BATCHES['items of a map'],
   timers: BATCHES.timers,
@@ -79,6 +82,15 @@ it.each(Object.entries(SOURCES))('schedules %s as background work', (source, cau
     expect(background.mock.calls.map(([scheduled]) => scheduled)).toContain(source)
   }),
 )
+
+it('cancels a run before its queued steps have begun', () =>
+  new LoadWorld(100).run(async ({ app, cluster, modules, ran }) => {
+    const run = await app.start(modules.wide, idsUpTo(50))
+    while (ran.items === 0) await cluster.clock.sleep(100)
+    await run.cancel()
+    await expect(run.result()).rejects.toThrow(/cancel/i)
+    expect(ran.items).toBeLessThan(25)
+  }))
 
 it('fires the due timer of an entity before a call to it, although other timers are ahead', () =>
   new LoadWorld(20).run(async (world) => {

@@ -55,7 +55,12 @@ export function defineModules(work: (kind: 'visits' | 'items') => void) {
   const mapping = workflow('mapping', async (ctx, ids: string[]) => {
     await ctx.map(item, ids, { collect: false })
   })
-  return { Account, Invoice, Order, report, steps, item, mapping }
+  const calling = workflow('calling', async (ctx, id: string) => {
+    for (let step = 0; step < 3; step++) await ctx.step('call', ({ app }) => app.entity(Account, id).receive())
+  })
+  const wide = workflow('wide', (ctx, ids: string[]) => Promise.all(ids.map((id) => ctx.step(id, () => work('items')))))
+  const sleeping = workflow('sleeping', (ctx) => ctx.sleep('day', '1d'))
+  return { Account, Invoice, Order, report, steps, item, mapping, calling, wide, sleeping }
 }
 
 export interface Visit {
@@ -118,12 +123,15 @@ export class LoadWorld {
   serve(server: SimHost = this.host) {
     const { process, scheduler } = server
     const random = new SeededRandom(1)
-    const exposures = [expose(this.modules.Account, { commands: ['visit'], authorize: 'everybody' })]
+    const exposures = [
+      expose(this.modules.Account, { commands: ['visit'], authorize: 'everybody' }),
+      expose(this.modules.sleeping, { operations: ['start', 'result'], authorize: () => true }),
+    ]
     const service = new HttpService(
       {
         app: server,
         name: 'test',
-        graceMs: 0,
+        graceMs: TIMEOUT_MS,
         clock: process.clock,
         scheduler,
         random,
@@ -135,17 +143,21 @@ export class LoadWorld {
       { expose: exposures, authenticate: ({ headers }) => headers.get('authorization') },
     )
     const handler = createHandler(service)
+    const send = (path: string, init: RequestInit) => {
+      const headers = { authorization: 'ann', 'content-type': 'application/json' }
+      const request = new Request(`http://localhost${path}`, { headers, ...init })
+      return new Promise<Response>((resolve) => process.enter(() => resolve(handler.fetch(request))))
+    }
     const post = (user: string, { id = user, key = '', signal = null as AbortSignal | null } = {}) => {
       const headers = {
         authorization: user,
         'content-type': 'application/json',
         ...(key && { 'idempotency-key': key }),
       }
-      const request = new Request(`http://localhost/account/${id}/visit`, { method: 'POST', headers, signal })
-      return new Promise<Response>((resolve) => process.enter(() => resolve(handler.fetch(request))))
+      return send(`/account/${id}/visit`, { method: 'POST', headers, signal })
     }
-    const http = async (user: string, id = user) => {
-      const response = await post(user, { id })
+    const http = async (user: string, id = user, key = '') => {
+      const response = await post(user, { id, key })
       const body = await response.json()
       if (!response.ok) throw body
     }
@@ -170,7 +182,7 @@ export class LoadWorld {
       pages.set(user, page)
       return page.entity('account', id).visit()
     }
-    return { post, http, socket, traffic }
+    return { service, send, post, http, socket, traffic }
   }
 }
 

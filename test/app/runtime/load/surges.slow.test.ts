@@ -13,6 +13,10 @@ const PATHS: Record<string, (world: LoadWorld) => (user: string) => Promise<unkn
   HTTP: (world) => world.serve().http,
   'sockets of another process': (world) => world.serve(world.app as SimHost).socket,
   'HTTP of another process': (world) => world.serve(world.app as SimHost).http,
+  'HTTP with idempotency keys'(world) {
+    const { http } = world.serve()
+    return (user) => http(user, `at-${world.cluster.clock.now()}`, 'order-1')
+  },
   'HTTP to one entity'(world) {
     const { http } = world.serve()
     return (user) => http(user, 'popular')
@@ -68,6 +72,34 @@ it.each([
     expect(await response.json()).toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied })
   }),
 )
+
+it('says that a refused start with a chosen id may have run', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { send } = world.serve()
+    queueRequests(world, 3_000)
+    const response = await send('/-/runs/sleeping/mine', { method: 'PUT' })
+    expect(await response.json()).toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied: true })
+  }))
+
+it('starts the run of a queued request during a shutdown, but does not wait for it', () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { service, send } = world.serve()
+    queueRequests(world, 500)
+    const response = send('/-/runs/sleeping?wait=20s', { method: 'POST' })
+    await world.cluster.clock.sleep(200)
+    await service.close()
+    expect((await response).status).toBe(202)
+  }))
+
+it('refuses no visitor of a popular entity because its host has paused once', () =>
+  new LoadWorld(2).run(async (world) => {
+    const { http } = world.serve(world.app as SimHost)
+    const { process } = world.host
+    await http('ann', 'popular')
+    world.cluster.clock.setTimer(500, () => process.enter(() => process.spend(1_500)))
+    const visits = await world.offer(0.2, (user) => http(user, 'popular'), world.after(3_000))
+    expect(visits.filter(({ code }) => code !== 'OK')).toEqual([])
+  }))
 
 it('does not begin a request whose client has gone', () =>
   new LoadWorld(WORK_MS).run(async (world) => {

@@ -20,6 +20,7 @@ import { outboxFull } from '../backpressure.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
 import { maybeReadErasedSinceFreeze, purgedLogsOf } from '../erasure/erased-ids.js'
 import { logHandlerError } from '../log-messages.js'
+import { scheduleRequest } from '../schedule-request.js'
 import { startCommandSpan } from './command-span.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
 import type { CallLookup } from './log-search.js'
@@ -28,13 +29,12 @@ import type { CallLookup } from './log-search.js'
 interface CallBatch extends CallLookup {
   readonly activation: Activation
   readonly respond: Respond
-  /** If the calls are messages, the size of their sender's backlog for this entity. See `CallsRequest`. */
-  readonly senderOutboxBytes: number | undefined
+  readonly request: CallsRequest
 }
 
 /** The entity must not be loading. */
-export function serveCalls(activation: Activation, { calls, senderOutboxBytes }: CallsRequest, respond: Respond): void {
-  advance({ activation, calls, senderOutboxBytes, respond, searchResult: null })
+export function serveCalls(activation: Activation, request: CallsRequest, respond: Respond): void {
+  advance({ activation, request, calls: request.calls, respond, searchResult: null })
 }
 
 /** Runs the calls, unless they have to wait. Anything may change during a wait, so all checks are repeated after it. */
@@ -59,7 +59,8 @@ function advance(batch: CallBatch): void {
 
   if (calls.some((call) => deduplicator.classify(call, batch, machine).kind === 'needsRead'))
     return deduplicator.read(batch, machine, {
-      done: () => resume(batch),
+      // The first turn has cost next to nothing, so the handlers need another.
+      done: () => scheduleRequest(activation, batch.request, respond, () => resume(batch)),
       failed: (error) => respond(failureOf(error)),
     })
   runAndRespond(batch, loaded, nowMs)
@@ -170,7 +171,7 @@ function tryCall(
  * @throws ReceiverFullError if the step has been undone.
  */
 function runCall(
-  { activation, senderOutboxBytes }: CallBatch,
+  { activation, request }: CallBatch,
   { machine, deduplicator }: LoadedEntity,
   call: Call,
   { nowMs, isExpired }: CallConditions,
@@ -182,7 +183,7 @@ function runCall(
   const timeLimit = guard.timeLimitOf(handler)
   const invocation = { handler, input: call.args, timeLimit }
   const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : guard.quarantineErrorOf(invocation)
-  const gate = activation.outbox?.backpressure?.gateForCall(machine, call, senderOutboxBytes)
+  const gate = activation.outbox?.backpressure?.gateForCall(machine, call, request.senderOutboxBytes)
   const accounts = cpuAccountsOf(call.caller, call.visitor)
   const span = tracer && startCommandSpan(tracer, key, call)
   const tracedCall = withTraceparent(call, span?.traceparent)

@@ -116,7 +116,7 @@ export class FunctionJob implements WorkerJob {
     while (!this.isStopped) {
       this.#updateSteps()
       if (this.#mustWait()) await new Promise<void>((resolve) => (this.#onWake = resolve))
-      await this.#host.ports.scheduler.backgroundTurn('steps', this.job.type)
+      await this.#host.ports.scheduler.backgroundTurn('turns', this.job.type)
       // Step bodies share the microtask queue with the function, so they must be idle before a turn begins.
       if (this.#steps.isRunning) await microtasksDrained()
       if (!this.isStopped) await this.#cycle()
