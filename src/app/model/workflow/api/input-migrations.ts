@@ -20,6 +20,10 @@ export class InputMigrations {
     return inputVersion >= this.oldestVersion && inputVersion <= this.#version
   }
 
+  converts(inputVersion = this.#version): boolean {
+    return inputVersion < this.#version
+  }
+
   /** @throws Whatever a migration throws, or HoldfastError if one is missing or returns nothing. */
   apply(input: unknown, inputVersion: number): unknown {
     let current = input

@@ -217,7 +217,8 @@ export class JournaledExecution {
       if (this.isSpoiled) break
       if (actions === undefined || execution.fault !== null) break
       this.#unclaimed.clear()
-      if (delivery === undefined && this.#call.inputVersion !== undefined) await this.#checkMigratedInput(actions)
+      if (delivery === undefined && this.#call.migrations?.converts(this.#call.inputVersion))
+        await this.#checkMigratedInput(actions)
       const at = execution.nowMs
       taken.push({ at, actions, outcome })
       if (actions.ending !== undefined && !(await this.#checkEnding(taken))) break
