@@ -102,6 +102,20 @@ describe('queued signals', () => {
     })
   })
 
+  it('do not overtake a signal that their own handler has begun to wait for', () => {
+    const confirm: Part = (ctx) =>
+      new Promise((resolve) => {
+        const orders: number[] = []
+        ctx.onSignal('order', async (order: number) => {
+          orders.push(order)
+          if (order === 1) resolve(await ctx.waitForSignal('paid').then(() => [...orders]))
+        })
+      })
+    return withQueued(planOf(sleep, confirm), [['paid'], ['order', 1], ['order', 2]], async (run) => {
+      expect(await run.result(WAIT)).toEqual([1])
+    })
+  })
+
   it.each([
     ['are reordered', planOf(sleep, collect('resume', 'pause')), /^no error/],
     ['are set earlier', planOf((ctx) => collect('pause', 'resume')(ctx) && sleep(ctx), collect()), /^no error/],

@@ -563,7 +563,9 @@ export class Execution implements ContextTarget {
       const goesOn = this.fault === null && this.ending === null && this.#continuation === null
       return goesOn && this.handlers.isActiveFor(address) && !this.#earlierHandlers.includes(address)
     }
-    this.#queued = new QueuedSignals(inbox, { canDeliver, deliver: (each) => this.#deliverQueued(each) }, { isReplay })
+    const hasListener = (address: string) => this.handlers.isActiveFor(address) || this.#open.waitsFor(address)
+    const deliver = (signal: InboxSignal) => this.#deliverQueued(signal)
+    this.#queued = new QueuedSignals(inbox, { canDeliver, hasListener, deliver }, { isReplay })
   }
 
   /** The signal gets the name that its listener would have had, so idempotency keys do not depend on when it came. */
@@ -583,8 +585,7 @@ export class Execution implements ContextTarget {
   #closeInbox({ newHandlers = [] }: TurnActions): void {
     const missed = this.#recorded === null ? undefined : this.#queued?.remaining[0]
     if (missed !== undefined) this.#diverge(missingHandler(`the signal ${missed.name}`))
-    const hasListener = (address: string) => this.handlers.isActiveFor(address) || this.#open.waitsFor(address)
-    this.unclaimed = this.#queued?.findUnclaimed(newHandlers, hasListener) ?? []
+    this.unclaimed = this.#queued?.findUnclaimed(newHandlers) ?? []
     this.#queued = null
   }
 

@@ -17,6 +17,8 @@ export interface Inbox {
 interface QueuedSignalsDeps {
   /** Whether a handler that may take queued signals is set for this address. */
   canDeliver(address: string): boolean
+  /** Whether any handler or open wait has this address. */
+  hasListener(address: string): boolean
   /** Calls the handler, and returns how many steps and async handlers that has started. */
   deliver(signal: InboxSignal): number
 }
@@ -49,7 +51,7 @@ export class QueuedSignals {
     this.isDelivering = true
     while (this.#workLeft > 0) {
       const next = this.remaining.find(
-        ({ address }) => this.#deps.canDeliver(address) || !this.#unclaimed?.has(address),
+        ({ address }) => this.#deps.hasListener(address) || !this.#unclaimed?.has(address),
       )
       if (next === undefined || !this.#deps.canDeliver(next.address)) break
       this.remaining.splice(this.remaining.indexOf(next), 1)
@@ -63,9 +65,9 @@ export class QueuedSignals {
    * Returns the addresses that nothing listens for, if their signals have held back one for a new handler. That shows
    * only when the turn has ended, so the turn must then be taken again.
    */
-  findUnclaimed(newHandlers: readonly string[], hasListener: (address: string) => boolean): string[] {
+  findUnclaimed(newHandlers: readonly string[]): string[] {
     const addresses = this.remaining.map(({ address }) => address)
-    const isClaimed = (address: string) => newHandlers.includes(address) || hasListener(address)
+    const isClaimed = (address: string) => newHandlers.includes(address) || this.#deps.hasListener(address)
     const isObstacle = (address: string) => !isClaimed(address) && !this.#unclaimed?.has(address)
     const next = addresses.findIndex(isClaimed)
     const isHeldBack = next > 0 && newHandlers.includes(addresses[next]!) && addresses.slice(0, next).some(isObstacle)
