@@ -17,8 +17,9 @@ export function journalFrom(given: unknown): Journal | null {
   const parsed = Object(typeof given === 'string' ? parseOrNull(given) : given)
   if ('format' in parsed && parsed.format !== FORMAT) return null
   const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
+  const { workflow, id, version, round = 0, inputVersion = version } = journal
   const hasHeader =
-    typeof journal.workflow === 'string' && typeof journal.id === 'string' && typeof journal.version === 'number'
+    typeof workflow === 'string' && typeof id === 'string' && [version, round, inputVersion].every(Number.isInteger)
   const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
   return hasHeader && hasTurns ? (journal as Journal) : null
 }
