@@ -95,8 +95,12 @@ export class Ledger {
     const name = entityName(key)
     const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
     this.logs.set(name, log)
+    // The log cleaner may write the very snapshot that a commit has just written.
+    const changes = later.filter(
+      ({ value }) => isSnapshot === undefined || value === null || Buffer.compare(value, first!.value!) !== 0,
+    )
     // Retention empties the last commit of an idle log, which counts as trimming it.
-    const isRewritten = later.some(({ value }) => value !== null && decode<StoredCommit>(value).erased === undefined)
+    const isRewritten = changes.some(({ value }) => value !== null && decode<StoredCommit>(value).erased === undefined)
     if (isRewritten) this.#cluster.report(`row ${revision} of ${name} was written twice`)
     if (isSnapshot !== undefined) return void log.snapshots.set(revision, decode(first!.value!))
     const trimmedMs = later[0] === undefined ? Number.POSITIVE_INFINITY : versionMs(later[0].version)

@@ -19,7 +19,8 @@ const SETTLE_MS = 90_000
 const EXPECTED_LINES = [
   new RegExp(`^(error|warn): .*(${ON_PURPOSE}|does not fit the index byBidder)`),
   /^warn: the unused indexes of item will be removed later/,
-  /^warn: consumer mirror: .* was dead-lettered: .*(newer version|hosts were lost)/,
+  // The mirror has only one attempt, in which its `ctx.get` may time out.
+  /^warn: consumer mirror: .* was dead-lettered: .*(newer version|hosts were lost|no node could serve)/,
   // `Mirror.audit` decides whether the faults explain this.
   /^error: consumer mirror missed/,
 ]
