@@ -4,6 +4,7 @@ import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { EditWriter } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
+import { every } from '../../../../src/app/runtime/base/timing.js'
 import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
@@ -105,13 +106,16 @@ describe('slow commands leave their host time for pings', () => {
     return scenario({ modules: [cellEntity(onRun)] }, async ({ app, hosts }) => {
       const setAll = () => Promise.all(upTo(30).map((n) => app.entity(Cell, `${n % count}`).set(n)))
       await setAll()
-      const { clock } = (hosts[0] as SimHost).process
-      const { monotonicMs } = clock
-      const busyMs = new Map<number, number>()
-      clock.monotonicMs = () => monotonicMs() + (busyMs.get(monotonicMs()) ?? 0)
-      onRun.mockImplementation(() => busyMs.set(monotonicMs(), (busyMs.get(monotonicMs()) ?? 0) + 50))
+      const { process } = hosts[0] as SimHost
+      const busyMsBetweenPings = [0]
+      const stopPings = every(process.clock, 10, () => void busyMsBetweenPings.unshift(0))
+      onRun.mockImplementation(() => {
+        process.spend(50)
+        busyMsBetweenPings[0]! += 50
+      })
       await setAll()
-      expect(Math.max(...busyMs.values())).toBeLessThan(250)
+      stopPings()
+      expect(Math.max(...busyMsBetweenPings)).toBeLessThan(250)
     })
   })
 })

@@ -310,7 +310,7 @@ describe('timers with keys', () => {
     cart.advance(40)
     expect(cart.state).toEqual(['a:b', '1'])
     expect(() => cart.call.remind('held:1', 0)).toThrow(/no timer "held"; expected hold, bomb/)
-    expect(() => cart.call.remind(`hold:${'x'.repeat(256)}`, 0)).toThrow(/1 to 256 characters/)
+    expect(() => cart.call.remind(`hold:${'x'.repeat(1_024)}`, 0)).toThrow(/1 to 1024 characters/)
   })
 
   it('all fire in order when more are due than fit into one batch', () =>
