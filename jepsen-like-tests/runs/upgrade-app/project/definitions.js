@@ -195,8 +195,8 @@ export const invoicing = workflow('invoicing', FEW_SHARDS, async (ctx, id) => {
 })
 
 /** A run returns the version of each of its rounds. Neither version can replay the other's steps. */
-export function membershipOf(version) {
-  return workflow('membership', { ...FEW_SHARDS, version }, async (ctx, { id, earlier }) => {
+export function membershipOf(version, options) {
+  return workflow('membership', { ...FEW_SHARDS, ...options, version }, async (ctx, { id, earlier }) => {
     const versions = [...earlier, await ctx.step(`charge of version ${version}`, () => version)]
     await ctx.call(Account, id).deposit(1)
     await ctx.waitForSignal('renew')

@@ -8,6 +8,6 @@ export * from './definitions.js'
 release.isNext = true
 
 export const { Archive } = unhosted
-export const secondMembership = membershipOf(2)
+export const secondMembership = membershipOf(2, { migrations: { 1: (input) => input } })
 
 export default defineApp(settings)
