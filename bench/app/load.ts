@@ -39,13 +39,13 @@ const runs: Batch =
   async () => {
     const response = await fetch(url, { method: 'POST', body: JSON.stringify(ids) })
     if (!response.ok) throw new Error(`the runs were not started: ${await response.text()}`)
-    await inSample(ids, (id) => app.getRun(steps, id).result())
+    await inSample(ids, (id) => app.getRun(steps, id).result({ timeout: '5m' }))
   }
 
 const map: Batch =
   async ({ app }, ids) =>
   async () =>
-    (await app.start(mapping, ids.length)).result()
+    (await app.start(mapping, ids.length)).result({ timeout: '5m' })
 
 const CASES: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
   timers: (trial) => measureBatch(trial, timers, 0.3),

@@ -161,7 +161,8 @@ export class EntityHandle {
       }
       // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,
       // because the user's retry has the same id, and would get the cancellation's failure.
-      return context.requests.call(this.#target, call, timeoutMs, { cancelsIfUnknown: key === null })
+      const mayBeRetry = key !== null
+      return context.requests.call(this.#target, call, timeoutMs, { mayBeRetry, cancelsIfUnknown: !mayBeRetry })
     } catch (error) {
       return Promise.reject(error)
     }

@@ -28,6 +28,7 @@ import { BURST_MS } from '../base/work-queue.js'
 import type { Router } from '../routing/router.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
+const SHED_BACKOFF = { initialMs: 2_000, maxMs: 2_000 }
 /** How long a cancellation is retried. A host closes a stalled connection much sooner, unless it is paused itself. */
 const CANCELLATION_TIMEOUT_MS = 600_000
 /** An entity is overloaded only after this many partial replies in a row. One slow handler or pause causes fewer. */
@@ -42,6 +43,8 @@ export class PendingRequest extends WheelTimer {
   isSent = false
   /** Whether an earlier attempt failed in a way that leaves its outcome unknown. */
   mayHaveRun = false
+  /** Whether the user may have made the same call before. A host sheds a call without looking that up. */
+  mayBeRetry = false
   /** Why the last attempt failed. It is reported if the request times out. */
   lastFailure: Failure | null = null
   /** Called if the request fails with `OUTCOME_UNKNOWN`. */
@@ -87,7 +90,8 @@ export class PendingRequest extends WheelTimer {
     if (this.isSent || this.mayHaveRun) {
       this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still run: ${message}`))
       this.onUnknownOutcome?.()
-    } else this.#reject(isShed ? shedError() : new HoldfastError(code, message, { mayHaveBeenApplied: false }))
+    } else if (isShed) this.#reject(Object.assign(shedError(), { mayHaveBeenApplied: this.mayBeRetry }))
+    else this.#reject(new HoldfastError(code, message, { mayHaveBeenApplied: false }))
   }
 
   #end(): boolean {
@@ -131,6 +135,7 @@ export class RequestTracker {
   readonly #router: Router
   readonly #wheel: HashedTimerWheel
   readonly #queues = new Map<string, CallQueue>()
+  readonly #shedRetries = new Set<() => void>()
   #readyQueues: CallQueue[] = []
   #count = 0
   #bytes = 0
@@ -147,13 +152,15 @@ export class RequestTracker {
     { type, id }: EntityAddress,
     original: Call,
     timeoutMs: number,
-    { cancelsIfUnknown = false } = {},
+    { cancelsIfUnknown = false, mayBeRetry = false } = {},
   ): Promise<unknown> {
     const { user, tracer } = this.#ports
     const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
     const call = withTraceparent(scoped, tracer?.activeTraceparent())
     const pending = this.#admit(callBytes(call), timeoutMs)
     if (pending.isDone) return pending.promise
+    // For a visitor's call, the transport knows better.
+    pending.mayBeRetry = mayBeRetry && call.visitor === undefined
     const name = `${type}/${id}`
     let queue = this.#queues.get(name)
     if (queue === undefined) {
@@ -258,12 +265,15 @@ export class RequestTracker {
   #attempt(request: HostRequest, pending: PendingRequest, attempt: number): void {
     if (pending.isDone) return
     this.#router.send(request, (reply) => {
+      if (reply.type === 'outcomes') this.#earnRetries()
       if (reply.type === 'outcomes') pending.settle(reply.outcomes[0]!)
       else if (reply.type !== 'failure') pending.resolve(reply)
       else if (!isRetryable(reply, 'visitor' in request)) pending.fail(reply)
       else if (!pending.isDone) {
         pending.lastFailure = reply
-        this.#retryLater(attempt, () => this.#attempt(request, pending, attempt + 1))
+        const retry = () => this.#attempt(request, pending, attempt + 1)
+        if (reply.isShed) this.#retryWithinBudget(retry)
+        else this.#retryLater(attempt, retry)
       }
     })
   }
@@ -301,8 +311,10 @@ export class RequestTracker {
 
   #onReply(queue: CallQueue, sent: readonly QueuedCall[], reply: HostReply): void {
     for (const { pending } of sent) pending.isSent = false
-    if (reply.type === 'outcomes')
+    if (reply.type === 'outcomes') {
       for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
+      this.#earnRetries()
+    }
     queue.partialReplies = reply.type === 'outcomes' && reply.isOutOfTime ? queue.partialReplies + 1 : 0
     if (queue.partialReplies > PARTIAL_REPLIES_MAX) this.#shedOverdue(queue)
     // With `failsFirstCall`, the failure concerns only that call, and the others are sent again at once.
@@ -318,6 +330,8 @@ export class RequestTracker {
     // A call needs no cancellation if it turns out that none of its attempts can have run.
     for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
     if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall) {
+      const isShedRetry = reply.isShed && sent.some(({ pending }) => !pending.isDone)
+      if (isShedRetry) return this.#retryWithinBudget(() => this.#send(queue))
       const attempt = queue.attempt++
       return this.#retryLater(attempt, () => this.#send(queue))
     }
@@ -331,6 +345,24 @@ export class RequestTracker {
     for (const { call, pending, sinceMs } of calls) {
       if (call.visitor !== undefined && !pending.mayHaveRun && sinceMs < overdueBeforeMs) pending.fail(SHED)
     }
+  }
+
+  /** A request that a host has shed is retried once an answer has earned that, and otherwise after a long backoff. */
+  #retryWithinBudget(action: () => void): void {
+    const retry = () => {
+      cancelBackoff()
+      this.#shedRetries.delete(retry)
+      action()
+    }
+    const cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, 0, SHED_BACKOFF), retry)
+    this.#shedRetries.add(retry)
+  }
+
+  /** Each answer earns two retries, as in TCP's slow start, so that a burst soon keeps the host busy again. */
+  #earnRetries(): void {
+    const [first, second] = this.#shedRetries
+    first?.()
+    second?.()
   }
 
   #retryLater(attempt: number, action: () => void): void {

@@ -43,6 +43,39 @@ it.each(Object.entries<Batch>(BATCHES))('answers every visitor promptly until a 
   }),
 )
 
+it('keeps a room ticking during a batch', () =>
+  new LoadWorld(10).run(async (world) => {
+    const { app, cluster, modules } = world
+    const shown: number[] = []
+    await app.entity(modules.Room, 'a').open()
+    const room = world.serve().open('ann').entity('room', 'a')
+    room.live.watch('ticks', (ticks) => shown.push(ticks))
+    const countTicks = async () => {
+      shown.length = 0
+      await cluster.clock.sleep('3s')
+      return shown.length
+    }
+    const whileIdle = await countTicks()
+    await BATCHES.timers(world, idsUpTo(600))
+    while (world.ran.items === 0) await cluster.clock.sleep(100)
+    expect(await countTicks()).toBeGreaterThan(0.9 * whileIdle)
+    expect(world.ran.items).toBeLessThan(600)
+  }))
+
+it('refuses starts that come faster than they get their turn, and finishes the runs that it has accepted', () =>
+  new LoadWorld(10).run(async (world) => {
+    const { send } = world.serve()
+    const start = async () => {
+      const response = await send('/-/runs/costly', { method: 'POST' })
+      if (!response.ok) throw await response.json()
+    }
+    const visits = await world.offer(1, start, world.after(6_000))
+    const accepted = visits.filter(({ code }) => code === 'OK').length
+    await world.cluster.clock.sleep('10s')
+    expect(new Set(visits.map(({ code }) => code))).toEqual(new Set(['OK', 'OVERLOADED']))
+    expect(world.ran.items).toBe(accepted)
+  }))
+
 const SOURCES: Record<BackgroundSource, Batch> = {
   starts: BATCHES.runs,
   turns: BATCHES.runs,

@@ -60,7 +60,23 @@ export function defineModules(work: (kind: 'visits' | 'items') => void) {
   })
   const wide = workflow('wide', (ctx, ids: string[]) => Promise.all(ids.map((id) => ctx.step(id, () => work('items')))))
   const sleeping = workflow('sleeping', (ctx) => ctx.sleep('day', '1d'))
-  return { Account, Invoice, Order, report, steps, item, mapping, calling, wide, sleeping }
+  // Choosing the limit is part of a start, and so gives it a cost.
+  const limit = () => {
+    work('visits')
+    return []
+  }
+  const costly = workflow('costly', { limit }, (ctx) => ctx.step('work', () => work('items')))
+  const Room = entity('room', COUNTER, {
+    commands: { open() {} },
+    live: {
+      initialState: () => ({ ticks: 0 }),
+      tick(_, live) {
+        live.ticks++
+      },
+      views: { ticks: (live) => live.ticks },
+    },
+  })
+  return { Account, Room, Invoice, Order, report, steps, item, mapping, calling, wide, sleeping, costly }
 }
 
 export interface Visit {
@@ -125,6 +141,8 @@ export class LoadWorld {
     const random = new SeededRandom(1)
     const exposures = [
       expose(this.modules.Account, { commands: ['visit'], authorize: 'everybody' }),
+      expose(this.modules.Room, { live: { views: ['ticks'] }, authorize: 'everybody' }),
+      expose(this.modules.costly, { operations: ['start'], authorize: () => true }),
       expose(this.modules.sleeping, { operations: ['start', 'result'], authorize: () => true }),
     ]
     const service = new HttpService(
@@ -182,7 +200,7 @@ export class LoadWorld {
       pages.set(user, page)
       return page.entity('account', id).visit()
     }
-    return { service, send, post, http, socket, traffic }
+    return { service, send, post, http, open, socket, traffic }
   }
 }
 

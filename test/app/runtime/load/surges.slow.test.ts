@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import type { App } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { readShardRecords } from '../../../../src/app/runtime/storage/inspect/lists.js'
 import { readAppHealth } from '../../../../src/platform/deploy/health.js'
@@ -52,6 +53,31 @@ it("completes a burst of the app's own calls, each once", () =>
     await Promise.all(idsUpTo(600).map((id) => app.entity(modules.Account, id).visit()))
     expect(ran.visits).toBe(600)
   }))
+
+it("retries the app's own calls within a budget", () =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { app, host, modules, cluster } = world
+    const attempts = vi.spyOn(host.scheduler, 'call')
+    const visit = () => app.entity(modules.Account, `at-${cluster.clock.now()}`).visit()
+    const visits = await world.offer(3, visit, world.after(SURGE_MS))
+    expect(attempts.mock.calls.length / visits.length).toBeLessThan(5)
+  }))
+
+const OWN_CALLS: [string, boolean, (app: App) => Promise<unknown>][] = [
+  ['a call', false, (app) => app.entity('account', 'a').visit!()],
+  ['a call with a key', true, (app) => app.entity('account', 'a').withOptions({ idempotencyKey: 'k' }).visit!()],
+  ['a start', false, (app) => app.start('sleeping')],
+  ['a start with an id', true, (app) => app.start('sleeping', undefined, { id: 'a' })],
+]
+
+it.each(OWN_CALLS)('tells the app whether %s that is shed may have run before: %s', (_, mayHaveBeenApplied, call) =>
+  new LoadWorld(0).run(async ({ app, host }) => {
+    await call(app)
+    vi.spyOn(host.scheduler, 'call').mockImplementation((_client, work) => work.refuse?.())
+    vi.spyOn(host.scheduler, 'background').mockImplementation((_source, _type, work) => work.refuse?.())
+    await expect(call(app)).rejects.toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied })
+  }),
+)
 
 /** Queues requests of visitors without an address, which an HTTP request of these tests then waits behind. */
 function queueRequests({ host }: LoadWorld, forMs: number): void {
