@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
 import { findDifference, isEqualValue } from '../model/entity/equality.js'
 import { validate, validateArguments } from '../model/entity/schema.js'
-import { hashOf } from '../model/workflow/state/value-hash.js'
+import { checkedHashOf } from '../model/workflow/state/value-hash.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'
 
@@ -37,6 +37,8 @@ export interface ClientValue {
   readonly sent: unknown
   /** What the handler will get, and what the rules therefore see. */
   readonly parsed: ParsedInput
+  /** Returns the value's hash if a rule has read it. The run may have another schema than this server. */
+  checkedHash(): string | undefined
 }
 
 /** Clients that speak JSON send null for nothing, so null is a value only if the schema accepts it. */
@@ -49,7 +51,7 @@ export function validateClientValue(
     if (schema !== undefined || copy === undefined) return validate(what, schema, copy)
     throw new ValidationError(what, [{ path: [], message: 'expected nothing, because it has no schema' }])
   }
-  const accept = (sent: unknown) => ({ sent, parsed: parse(access, what, sent, parseValue) })
+  const accept = (sent: unknown) => clientValueOf(sent, parse(access, what, sent, parseValue))
   try {
     return accept(value)
   } catch (error) {
@@ -62,20 +64,13 @@ export function validateClientValue(
   }
 }
 
-/** The data of a signal or update. Its run may have another version, and so another schema, than this server. */
-export interface ClientMessage extends ClientValue {
-  /** Returns `Call.checkedHash`, if a rule has read the value. */
-  checkedHash(): string | undefined
-}
-
-export function validateClientMessage(...args: Parameters<typeof validateClientValue>): ClientMessage {
-  const { sent, parsed } = validateClientValue(...args)
+function clientValueOf(sent: unknown, parsed: ParsedInput): ClientValue {
   let wasRead = false
   const expectRepeatable = async () => {
     wasRead = true
     await parsed.expectRepeatable?.()
   }
-  const checkedHash = () => (wasRead ? hashOf([parsed.input]) : undefined)
+  const checkedHash = () => (wasRead ? checkedHashOf(parsed.input) : undefined)
   return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
 }
 

@@ -18,7 +18,7 @@ import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose-options.js'
-import { type ClientMessage, validateClientMessage, validateClientValue } from './inputs.js'
+import { type ClientValue, validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -82,7 +82,7 @@ export function prepareStart(
         // Only the key tells a retry from a new start once the run has been deleted or replaced.
         const handle = run.forClient({
           key,
-          checkedHash: prepared?.message.checkedHash(),
+          checked: { input: input.checkedHash(), message: prepared?.message.checkedHash() },
           visitor: unmetered(access.visitor),
         })
         const started = (await handle.start(input.sent, { ...options, labels })) as RunHandle
@@ -118,7 +118,7 @@ export async function queueUpdate(
   const { access } = context
   const { id, name, data, key } = update
   const schema = exposed.workflow.runSchemas.updates.get(name)?.input
-  const message = validateClientMessage(access, { what: `the update ${name}`, schema }, data)
+  const message = validateClientValue(access, { what: `the update ${name}`, schema }, data)
   const queue = () => handleFor(context, exposed, update, message).queueUpdate(name, message.sent, key?.text)
   const answer = await access.change({ operation: 'update', id, name, ...message.parsed }, queue)
   return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
@@ -184,10 +184,10 @@ function prepareSignal(
   { runSchemas }: WorkflowDefinition,
   id: string,
   { name, data, question }: Signal,
-): { action: Action; message: ClientMessage } {
+): { action: Action; message: ClientValue } {
   if (question !== undefined) expectId('question', question)
   const schema = runSchemas.signals.get(name)
-  const message = validateClientMessage(access, { what: `the signal ${name}`, schema }, data)
+  const message = validateClientValue(access, { what: `the signal ${name}`, schema }, data)
   return { action: { operation: 'signal', id, name, ...message.parsed, question }, message }
 }
 
@@ -199,8 +199,9 @@ function handleFor(
   context: OperationContext,
   { workflow, reuseId = 'never' }: ExposedWorkflow,
   { id, key }: Change,
-  message?: ClientMessage,
+  message?: ClientValue,
 ): RunHandle {
   const run = authorizedRun(context, workflow.type, id)
-  return run.forClient({ key: reuseId === 'never' ? undefined : key, checkedHash: message?.checkedHash() })
+  const checked = { input: undefined, message: message?.checkedHash() }
+  return run.forClient({ key: reuseId === 'never' ? undefined : key, checked })
 }

@@ -89,8 +89,14 @@ export interface Call {
   readonly isFromStep?: boolean
   /** Set if the call was authorized for one particular workflow run, and must not reach another with the same id. */
   readonly expectedRun?: ExpectedRun
-  /** For a signal or an update, the hash of the value that an access rule has seen. The run must get the same. */
-  readonly checkedHash?: string
+  readonly checked?: CheckedHashes
+}
+
+/** The hashes of the values that access rules have read. A run must get the same values, whichever schema parses them. */
+export interface CheckedHashes {
+  readonly input: string | undefined
+  /** A signal or an update. */
+  readonly message: string | undefined
 }
 
 /** One state transition of an entity: its commit, and all the rows that must be written atomically to record it. */

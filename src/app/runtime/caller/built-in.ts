@@ -13,6 +13,7 @@ import {
   expectName,
   INTERNAL_CALLER,
 } from '../../model/entity/definition.js'
+import type { CheckedHashes } from '../../model/entity/machine.js'
 import type { EntityTypeRow } from '../../model/entity/rows.js'
 import type { CommandCall } from '../../model/entity/typed-commands.js'
 import { encodeChecked } from '../../model/entity/values.js'
@@ -38,8 +39,7 @@ export interface ClientCall {
   readonly visitor?: Visitor
   /** With this key, a retry is recognized even if the id has a new run. */
   readonly key?: IdempotencyKey | undefined
-  /** See `Call.checkedHash`. */
-  readonly checkedHash?: string | undefined
+  readonly checked?: CheckedHashes
 }
 
 /** Returns the type name of a workflow or consumer, given its definition or its name. */
@@ -81,7 +81,7 @@ export async function callBuiltIn<Reply>(
   { name, args: values }: CommandCall<Reply>,
   what = 'the data',
 ): Promise<Reply> {
-  const { category, type, createsEntity, key, expectedRun, checkedHash, visitor } = target
+  const { category, type, createsEntity, key, expectedRun, checked, visitor } = target
   const args = encodeChecked(what, values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
@@ -93,14 +93,12 @@ export async function callBuiltIn<Reply>(
     caller: INTERNAL_CALLER,
     args,
     ...(expectedRun && { expectedRun }),
-    ...(checkedHash && { checkedHash }),
+    ...(checked && { checked }),
     ...(visitor && { visitor }),
+    ...(createsEntity && { createsEntity }),
   }
-  return context.requests.call(
-    target,
-    createsEntity ? { ...call, createsEntity } : call,
-    context.timeoutMs,
-  ) as Promise<Reply>
+  // Unless its id was generated, the user may have made this call before.
+  return context.requests.call(target, call, context.timeoutMs, { mayBeRetry: !createsEntity }) as Promise<Reply>
 }
 
 /**

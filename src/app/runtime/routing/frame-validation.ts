@@ -60,6 +60,7 @@ function byOp(
   return (value) => checks.get((value as { op: string } | null | undefined)?.op ?? '')?.(value) === true
 }
 
+const isOptionalText = anyOf(exactly(undefined), isText)
 const isRate: Validator = (value) => typeof value === 'number' && value > 0
 /** A `Visitor` describes the HTTP client behind a request: its network, and two rates for its quotas. */
 const isVisitor = tupleOf(isText, isRate, isRate)
@@ -74,14 +75,14 @@ const isCall = objectOf({
   issuedAt: isCount,
   name: isText,
   caller: orNull(isText),
-  user: anyOf(exactly(undefined), isText),
+  user: isOptionalText,
   args: isArguments,
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   visitor: isOptionalVisitor,
   isFromStep: anyOf(exactly(undefined), exactly(true)),
   expectedRun: isExpectedRun,
-  checkedHash: anyOf(exactly(undefined), isText),
+  checked: anyOf(exactly(undefined), objectOf({ input: isOptionalText, message: isOptionalText })),
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 

@@ -13,6 +13,7 @@ import { expectPriority } from '../../limit/priority.js'
 import { expectLabels } from '../api/labels.js'
 import { dropSuccessor } from '../effects/successor.js'
 import { CHILD_ID_PREFIX, type Graph, isEdge } from '../graphs/graph.js'
+import { versionChanged } from '../graphs/versions.js'
 import { expectActive, expectOpen, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { resetOf } from '../reducers/output-events.js'
 import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
@@ -56,6 +57,9 @@ import type { RunFields } from './protocol.js'
 export interface BuiltGraph {
   readonly graph: Graph
   readonly versions: RunState['versions']
+  /** Returns the hash of the input as this graph's version has parsed it. */
+  readonly hashInput: () => string
+  readonly checkedInput?: string | undefined
   readonly inheritedCause?: string | undefined
   readonly keyOrigin?: RunState['keyOrigin']
   readonly priority?: RunState['priority']
@@ -104,7 +108,12 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id, or the option reuseId once it has ended`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, inheritedCause, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = build()
+  const { checkedInput, hashInput, ...built } = build()
+  const { graph, versions, inheritedCause, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = built
+  if (checkedInput !== undefined && checkedInput !== hashInput()) {
+    const problem = `the schema now parses the input of ${ctx.id} into another value than its access rule has seen`
+    throw versionChanged(`${problem}; start a new run`)
+  }
   expectPriority(priority)
   expectLabels(labels)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
@@ -132,6 +141,7 @@ export function start(
     ...(isReusableId(ctx.id) && { generation: causeSeedOf(sender).erasedRuns.generation }),
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
+    ...(checkedInput && { checkedInput }),
     ...(priority && { priority }),
     ...(owner && { owner }),
     ...(labels && { labels }),

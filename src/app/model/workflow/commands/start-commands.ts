@@ -4,10 +4,10 @@
  */
 import { INTERNAL_CALLER } from '../../entity/definition.js'
 import { runOptionsOf } from '../api/start-options.js'
-import type { IdReuse, Labels, RunOptions, StartSignal } from '../api/types.js'
+import type { IdReuse, Labels, StartSignal } from '../api/types.js'
 import type { Graph } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
-import { type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { earlierParsesOf, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import type { JoinedStart } from '../state/node.js'
 import type { ParsedMessage, SentMessage } from '../state/parsing.js'
 import { hasReceived } from '../state/parsing.js'
@@ -17,7 +17,7 @@ import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
 import { expectSameOwner } from './owner.js'
 import type { RunFields } from './protocol.js'
-import { joinedStartOf, startSuccessor } from './successor.js'
+import { joinedStartOf, type RootOptions, startSuccessor } from './successor.js'
 
 /** The parts of a start that need the workflow's code. */
 interface StartDeps {
@@ -33,11 +33,11 @@ interface StartDeps {
 }
 
 export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal, parse }: StartDeps) {
-  function startRoot(ctx: RunContext, given: unknown, options: RunOptions, graph?: Graph): void {
-    const { fairnessKey = '', priority, owner, labels } = options
+  function startRoot(ctx: RunContext, given: unknown, options: RootOptions, graph?: Graph): void {
+    const { fairnessKey = '', priority, owner, labels, checkedInput } = options
     const { input, built } = largeStarts.resolve(ctx, given, 'root')
     start(ctx, input, fairnessKey, () =>
-      Object.assign({}, built ?? buildRoot(input, graph), { priority, owner, labels }),
+      Object.assign({}, built ?? buildRoot(input, graph), { priority, owner, labels, checkedInput }),
     )
   }
 
@@ -50,9 +50,11 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal, 
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
       if (signal === undefined) expectNoJoinByMessage(ctx)
+      const checkedInput = earlierParsesOf(ctx).checked?.input
       const joins = signal !== undefined && ctx.state.run !== undefined
-      if (!joins) startRoot(ctx, input, { fairnessKey, priority, owner, labels }, graph)
-      const joined = joins && !isRepeated ? joinedStartOf(ctx, input, { reuseId, fairnessKey, priority }) : undefined
+      if (!joins) startRoot(ctx, input, { fairnessKey, priority, owner, labels, checkedInput }, graph)
+      const joined =
+        joins && !isRepeated ? joinedStartOf(ctx, input, { reuseId, fairnessKey, priority, checkedInput }) : undefined
       if (signal !== undefined) sendSignal(ctx, signal, joined)
       // If the id may be reused, the SDK needs the start time to tell this run from its successors.
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined

@@ -19,17 +19,19 @@ import { parseForOtherVersion } from '../state/parsing.js'
 import type { QueuedSignal, RunState } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
 import { divideUnreadSignals } from '../state/unread-signals.js'
-import { commands } from './commands.js'
+import { type BuiltGraph, commands } from './commands.js'
 import { replace } from './id-reuse.js'
 
+export type RootOptions = RunOptions & Pick<BuiltGraph, 'checkedInput'>
+
 interface SuccessorDeps {
-  startRoot(input: unknown, options: RunOptions): void
+  startRoot(input: unknown, options: RootOptions): void
   parse(ctx: RunContext, message: SentMessage): ParsedMessage
 }
 
 /** Returns what to store of a start that joins the current run, or undefined if that start allows no successor. */
-export function joinedStartOf(ctx: RunContext, input: unknown, options: RunOptions): JoinedStart | undefined {
-  const { reuseId: policy = 'never', fairnessKey, priority } = options
+export function joinedStartOf(ctx: RunContext, input: unknown, options: RootOptions): JoinedStart | undefined {
+  const { reuseId: policy = 'never', fairnessKey, priority, checkedInput } = options
   if (policy === 'never' || !isReusableId(ctx.id)) return undefined
   if (isLargeValue(input)) {
     const problem = `${ctx.id} is open, and cannot keep this input ${describeLargeValue(input)} in case it ends without reading the signal`
@@ -38,6 +40,7 @@ export function joinedStartOf(ctx: RunContext, input: unknown, options: RunOptio
   const start = {
     policy,
     ...(!isEqualValue(input, requireRun(ctx).input) && { input: { value: input } }),
+    ...(checkedInput && { checkedInput }),
     ...(fairnessKey && { fairnessKey }),
     ...(priority && { priority }),
   }
@@ -55,10 +58,10 @@ export function startSuccessor(ctx: RunContext, startedAt: number, { startRoot, 
   const hasOtherMessages = sender.outboxBytes > sender.waitingBytes(sender.definition.type, ctx.id)
   if (run.startedAt !== startedAt || !isSuccessorDue(run) || hasOtherMessages) return
   const { passedOn, left } = divideUnreadSignals(run)
-  const { input = { value: run.input }, fairnessKey, priority } = passedOn[0]!.start
+  const { input = { value: run.input }, fairnessKey, priority, checkedInput } = passedOn[0]!.start
   replace(ctx, run, left)
   // A start can join a run only if it names that run's owner, and no labels that the run lacks.
-  startRoot(input.value, { fairnessKey, priority, owner: run.owner, labels: run.labels })
+  startRoot(input.value, { fairnessKey, priority, checkedInput, owner: run.owner, labels: run.labels })
   if (requireRun(ctx).version === run.version) return inheritSignals(ctx, passedOn, run)
   const parsed = passedOn.map((signal) => parseForOtherVersion(signal, (message) => parse(ctx, message)))
   inheritSignals(ctx, parsed, run)

@@ -66,14 +66,13 @@ import {
   versionsToPin,
   workflowKey,
 } from '../graphs/versions.js'
-import { type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { earlierParsesOf, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { reducers } from '../reducers/reducers.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from '../rows/large-values.js'
 import { RUN_FORMAT } from '../rows/run-format.js'
 import { RUN_LOG } from '../rows/run-log.js'
 import type { JoinedStart } from '../state/node.js'
 import {
-  type EarlierParses,
   hasReceived,
   missingVersionProblem,
   needsOwnSchemas,
@@ -84,7 +83,7 @@ import {
   unwrapParsed,
 } from '../state/parsing.js'
 import { isFinished, type RunEntityState } from '../state/run.js'
-import { hashOf } from '../state/value-hash.js'
+import { checkedHashOf } from '../state/value-hash.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
 
@@ -306,7 +305,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     // A caller's graph may have been built without this host's schemas.
     const graph = given && !code.runSchemas.input && !code.runSchemas.output ? given : code.graphOf(input)
     checkGraph(graph)
-    return { graph, versions: versionsToPin(graph.nodes, hosted.versions) }
+    return { graph, hashInput: () => hashInput(code, input), versions: versionsToPin(graph.nodes, hosted.versions) }
   }
   const buildChild = (input: unknown, required: VersionPins): BuiltGraph => {
     const pins = applicablePins(name, required)
@@ -315,7 +314,11 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     const graph = code.graphOf(input)
     checkGraph(graph)
     expectPinnedVersions(graph.nodes, pins, hosted.versions)
-    return { graph, versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart) }
+    return {
+      graph,
+      hashInput: () => hashInput(code, input),
+      versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart),
+    }
   }
   const largeStarts = new LargeStarts((input, child) =>
     child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
@@ -358,11 +361,15 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   return { handlers: toEntityCommands(runCommands, handlers, withEffects), largeStarts }
 }
 
+function hashInput({ runSchemas }: WorkflowCode, input: unknown): string {
+  return checkedHashOf(validate('the input', runSchemas.input, copyOf('the input', input)))
+}
+
 /** `schemas` are those of the run's version, if this host has it. */
 function parseForRun(ctx: RunContext, schemas: RunSchemas | undefined, message: SentMessage): ParsedMessage {
   const run = requireRun(ctx)
-  const { definition, driverData } = HandlerContext.senderOf(ctx)
-  const { checkedHash, parsedByWorker } = (driverData ?? {}) as EarlierParses
+  const { definition } = HandlerContext.senderOf(ctx)
+  const { checked, parsedByWorker } = earlierParsesOf(ctx)
   // A retry is answered like the first attempt, whatever has been deployed since.
   if (hasReceived(run, message)) return { value: message.data }
   const parse = () => {
@@ -372,8 +379,8 @@ function parseForRun(ctx: RunContext, schemas: RunSchemas | undefined, message: 
     return unwrapParsed(parsedByWorker, message)
   }
   const parsed = parse()
-  if (checkedHash === undefined || isFinished(run.status)) return parsed
-  if (checkedHash === hashOf([parsed.value])) return { ...parsed, isChecked: true }
+  if (checked?.message === undefined || isFinished(run.status)) return parsed
+  if (checked.message === checkedHashOf(parsed.value)) return { ...parsed, isChecked: true }
   const problem = `version ${run.version} of the workflow, which ${ctx.id} uses, parses ${message.name} into another value than the access rule has seen`
   throw versionChanged(`${problem}; keep its schema while such runs are open, and give the new form a new name`)
 }

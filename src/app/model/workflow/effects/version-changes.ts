@@ -11,6 +11,7 @@ import { nextMatch } from '../reducers/inbox.js'
 import { isLargeValue } from '../rows/large-values.js'
 import { parseForOtherVersion, parseMessage, parseValue } from '../state/parsing.js'
 import { type FunctionRun, functionNodeOf, isFinished, type QueuedSignal } from '../state/run.js'
+import { checkedHashOf } from '../state/value-hash.js'
 
 type Code = Omit<ContinuedEvent, 'at'>
 type HostedFunction = EntityDefinition & Required<TaskDefinition> & { readonly workflowVersion: number }
@@ -49,9 +50,11 @@ export function versionChangeOf(hosted: EntityDefinition, run: FunctionRun): Cod
   try {
     const signals = run.function.signals.map((signal) => parseWith(hosted, signal))
     if (round > 0) return { version, target, signals, inputVersion }
-    if (runSchemas.input === undefined) return { version, target, signals, inputs: [] }
-    if (isLargeValue(run.input)) return null
-    return { version, target, signals, inputs: [{ value: parseValue('the input', runSchemas.input, run.input) }] }
+    const schema = runSchemas.input
+    if (schema !== undefined && isLargeValue(run.input)) return null
+    const value = schema === undefined ? run.input : parseValue('the input', schema, run.input)
+    if (run.checkedInput !== undefined && run.checkedInput !== checkedHashOf(value)) return null
+    return { version, target, signals, inputs: schema === undefined ? [] : [{ value }] }
   } catch {
     return null
   }

@@ -3,8 +3,10 @@
  * they share. A rejection never quotes a stored value, because the caller may lack the permission to read it.
  */
 
+import { HandlerContext } from '../../entity/context.js'
 import { RejectedError } from '../../entity/outcome.js'
 import type { Context } from '../../entity/types.js'
+import type { EarlierParses } from '../state/parsing.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
 import type { reducers } from './reducers.js'
 
@@ -38,4 +40,8 @@ export function expectActive(ctx: RunContext, run: RunState, consequence: string
   if (hasResult(run)) throw rejection('FINISHED', `${ctx.id} has returned, so ${consequence}`)
   const reason = stopOf(run)
   if (reason !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${reason.status}, so ${consequence}`)
+}
+
+export function earlierParsesOf(ctx: RunContext): EarlierParses {
+  return (HandlerContext.senderOf(ctx).driverData ?? {}) as EarlierParses
 }

@@ -55,7 +55,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 interface StartEvent
   extends SizedValue,
     Pick<RunState, 'cause' | 'generation' | 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
-    Pick<RunState, 'priority' | 'owner' | 'labels' | 'ancestorLimits' | 'parentScope'> {
+    Pick<RunState, 'priority' | 'owner' | 'checkedInput' | 'labels' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
 }
@@ -105,6 +105,7 @@ export const reducers = {
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
       ...(e.priority && { priority: e.priority }),
       ...(e.owner && { owner: e.owner }),
+      ...(e.checkedInput && { checkedInput: e.checkedInput }),
       ...(e.labels && { labels: e.labels }),
       ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
       ...(graph.limits && { limits: graph.limits, isWaiting: true }),

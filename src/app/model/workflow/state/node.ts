@@ -185,6 +185,8 @@ export interface JoinedStart {
   readonly policy: 'ifEnded' | 'ifFailed'
   /** Missing if it equals the run's input. */
   readonly input?: { readonly value: unknown }
+  /** See `RunState.checkedInput`. */
+  readonly checkedInput?: string
   readonly fairnessKey?: string
   readonly priority?: Priority
   /** What this start counts toward the limit of the inbox. */

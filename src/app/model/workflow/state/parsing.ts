@@ -2,6 +2,7 @@
 
 import { type Schema, ValidationError } from '../../../../common/base/schema.js'
 import { isEqualValue } from '../../entity/equality.js'
+import type { CheckedHashes } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import { messageOf, RejectedError, rejectionOutcome, unwrapOutcome } from '../../entity/outcome.js'
 import { validate } from '../../entity/schema.js'
@@ -26,8 +27,7 @@ export type ParseOutcome = Outcome | { readonly issues: ValidationError['issues'
 
 /** What other hosts have made of the message in the current call. The command gets it as `Sender.driverData`. */
 export interface EarlierParses {
-  /** See `Call.checkedHash`. */
-  readonly checkedHash?: string | undefined
+  readonly checked?: CheckedHashes | undefined
   /** Set if this host lacks the run's version. */
   readonly parsedByWorker?: ParseOutcome | undefined
 }

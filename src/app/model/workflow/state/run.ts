@@ -252,6 +252,8 @@ export interface RunState {
   readonly labels?: Labels
   /** The caller, such as a signed-in user, for whom the run was started. HTTP access rules check it. */
   readonly owner?: string
+  /** `CheckedHashes.input` of the start. A run that starts over must get that input again. */
+  readonly checkedInput?: string
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
   readonly limits?: readonly LimitSpec[]
   isWaiting?: true

@@ -15,6 +15,15 @@ export function hashOf(value: unknown): string {
   return hashOfBytes(encoded).slice(0, HASH_LENGTH)
 }
 
+/** Hashes a value for `CheckedHashes`. A graph's parsed input is not stored, so it may be an object with methods. */
+export function checkedHashOf(value: unknown): string {
+  try {
+    return hashOf([value])
+  } catch {
+    return hashOf([JSON.stringify(value)])
+  }
+}
+
 function withSortedKeys(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Date || ArrayBuffer.isView(value)) return value
   if (Array.isArray(value)) return value.map(withSortedKeys)

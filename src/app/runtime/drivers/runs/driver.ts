@@ -310,7 +310,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return {
       salt: workflowOf(this.#shard.definition).salt,
       erasedRuns: erasedIdsFor(activation),
-      checkedHash: call.checkedHash,
+      checked: call.checked,
       parsedByWorker: this.#schemas.outcomeFor(runOf(activation), call),
     }
   }

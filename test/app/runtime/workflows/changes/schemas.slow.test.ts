@@ -10,6 +10,8 @@ import {
   type WorkflowOptions,
   workflow,
 } from '../../../../../src/app/index.js'
+import { checkedHashOf } from '../../../../../src/app/model/workflow/state/value-hash.js'
+import type { RunHandle } from '../../../../../src/app/runtime/caller/run.js'
 import { replayOpenRuns } from '../../../../../src/platform/deploy/replay-check.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
@@ -206,6 +208,22 @@ it('a rollback from a broken version parses the input and the signals that no co
     await hosts[0]!.restart({ modules: [first] })
     const { result } = await graphWhen(cluster, run, ({ status }) => status === 'completed')
     expect(result).toEqual([{ price: 100 }, { price: 200 }])
+  })
+})
+
+it.each([
+  [{ price: 1 }, 1],
+  [{ price: 1, bonus: 9 }, 2],
+])('after a rollback, a run of %j whose rule has seen only the price is on version %i', (input, version) => {
+  const first = workflow('order', { shards: 1, input: Order.extend({ bonus: z.number().optional() }) }, async () => {})
+  const broken = workflow('order', { shards: 1, version: 2, input: Order }, async () => JSON.parse('{'))
+  return withHost([broken], async ({ app, cluster, hosts }) => {
+    const checked = { input: checkedHashOf({ price: 100 }), message: undefined }
+    const run = await (app.getRun('order', 'a') as RunHandle).forClient({ checked }).start(input, {})
+    await graphWhen(cluster, run, hasStep('function', 'stuck'))
+    await hosts[0]!.restart({ modules: [first] })
+    await cluster.clock.sleep('2m')
+    expect(await run.graph()).toMatchObject({ version })
   })
 })
 

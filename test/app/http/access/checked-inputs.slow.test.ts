@@ -1,0 +1,116 @@
+// A run stores its input as it was sent. No later schema may make more of it than the access rule has seen.
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
+import { type AccessRule, expose, graph, type RunningApp, workflow } from '../../../../src/app/index.js'
+import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
+import { openApp, post } from '../fixtures.js'
+
+const Payment = z.object({ cents: z.number() })
+const WithBonus = Payment.extend({ bonus: z.number().optional() })
+const authorize: AccessRule = ({ input }) => Object(input).bonus === undefined
+const POLL = { timeout: 20_000 }
+
+let cluster: LocalCluster
+let apps = 0
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+})
+afterAll(() => cluster.stop())
+
+function payoutOf(input: z.ZodType) {
+  const signals = { go: z.undefined(), unread: z.undefined() }
+  return workflow('payout', { shards: 1, input, signals }, async (ctx, payment) => {
+    await ctx.waitForSignal('go')
+    return payment
+  })
+}
+
+/** One app, whose only host is replaced by each deploy. */
+class Shop {
+  host!: RunningApp
+  readonly #name: string
+
+  constructor() {
+    apps++
+    this.#name = `shop-${apps}`
+    onTestFinished(() => this.host.close())
+  }
+
+  get run() {
+    return this.host.getRun('payout', 'a')
+  }
+
+  async deploy(module: object): Promise<void> {
+    await this.host?.close()
+    this.host = await openApp(cluster, { name: this.#name, modules: [module] })
+  }
+
+  /** Starts the run through a server whose schema strips the bonus. */
+  async start(input: object, signal?: 'unread'): Promise<string> {
+    const exposed = expose(payoutOf(Payment), {
+      operations: ['start'],
+      signals: ['unread'],
+      reuseId: 'ifEnded',
+      authorize,
+      authorizeId: () => true,
+    })
+    const api = this.host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
+    const url = 'http://localhost/-/runs/payout/a'
+    const request = signal
+      ? new Request(`${url}/signal-with-start/${signal}`, post({ input }))
+      : new Request(url, { ...post(input), method: 'PUT' })
+    return (await api.fetch(request)).text()
+  }
+}
+
+/** Each has a schema with the bonus parse the input, and returns whether the run was kept from getting it. */
+const PLACES: Record<string, (shop: Shop, input: object) => Promise<boolean>> = {
+  async 'a start on a newer host'(shop, input) {
+    await shop.deploy(payoutOf(WithBonus))
+    return (await shop.start(input)).includes('VERSION_CHANGED')
+  },
+  async 'a restart'(shop, input) {
+    await shop.deploy(payoutOf(Payment))
+    await shop.start(input)
+    await shop.run.cancel()
+    await shop.run.result().catch(() => {})
+    await shop.deploy(payoutOf(WithBonus))
+    return (await shop.run.restart({ force: true }).catch(({ code }) => code)) === 'VERSION_CHANGED'
+  },
+  async 'a successor'(shop, input) {
+    await shop.deploy(payoutOf(Payment))
+    await shop.start({ cents: 0 })
+    await shop.start(input, 'unread')
+    await shop.deploy(payoutOf(WithBonus))
+    await shop.run.signal('go')
+    const isRefused = async () => JSON.stringify(await shop.run.history()).includes('access rule')
+    const hasSuccessor = async () => Object((await shop.run.graph()).input).cents !== 0
+    await expect.poll(async () => (await isRefused()) || hasSuccessor(), POLL).toBe(true)
+    return isRefused()
+  },
+}
+
+describe.each(Object.entries(PLACES))('%s', (_, isRefused) => {
+  it('does not get a field that was hidden from the rule', async () => {
+    expect(await isRefused(new Shop(), { cents: 1, bonus: 1_000 })).toBe(true)
+  })
+
+  it('gets an input that both schemas parse alike', async () => {
+    const shop = new Shop()
+    expect(await isRefused(shop, { cents: 1, unknown: true })).toBe(false)
+    await shop.run.signal('go')
+    expect(await shop.run.result()).toEqual({ cents: 1 })
+  })
+})
+
+it('lets a rule read the input of a graph that cannot be stored', async () => {
+  const format = (cents: number) => `${cents} cents`
+  const input = z.number().transform((cents) => ({ cents, format }))
+  const price = graph('price', { shards: 1, input }, (_, amount) => amount.format(amount.cents))
+  const shop = new Shop()
+  await shop.deploy(price)
+  const exposed = expose(price, { operations: ['start', 'result'], authorize })
+  const api = shop.host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
+  const response = await api.fetch(new Request('http://localhost/-/runs/price?wait=20s', post(5)))
+  expect(await response.text()).toContain('5 cents')
+})
