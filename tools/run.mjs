@@ -8,6 +8,7 @@ import { install } from './lib/install.mjs'
 import { withLock } from './lib/lock.mjs'
 import { run } from './lib/processes.mjs'
 import { test } from './lib/tests.mjs'
+import { unlessUpToDate } from './lib/up-to-date.mjs'
 import { verify } from './lib/verify.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -222,7 +223,7 @@ if (task === undefined) {
 if (process.env.CI_BUILT_CHECKOUT !== root) {
   await withLock(join(root, 'dist', '.lock'), async () => {
     await install(root)
-    await build(root)
+    await unlessUpToDate(root, () => build(root))
   })
 }
 const code = await start(task, args)
