@@ -1,5 +1,5 @@
 import { reduce } from '../../src/app/model/entity/isolation/draft.js'
-import { cloneValue } from '../../src/app/model/entity/values.js'
+import { cloneValue } from '../../src/app/model/entity/values/values.js'
 
 const ROWS = 5_000
 const CALLS = 200

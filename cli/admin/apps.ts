@@ -1,7 +1,7 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { App, CreateAppOptions } from '../../src/app/index.js'
 import type { EntityCategory } from '../../src/app/model/entity/definition.js'
-import { decode } from '../../src/app/model/entity/values.js'
+import { decode } from '../../src/app/model/entity/values/values.js'
 import { listOfIntactApps } from '../../src/app/runtime/base/row-shapes.js'
 import { readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'

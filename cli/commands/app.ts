@@ -1,7 +1,7 @@
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
 import type { App } from '../../src/app/index.js'
-import { messageOf } from '../../src/app/model/entity/outcome.js'
+import { messageOf } from '../../src/app/model/entity/calls/outcome.js'
 import { keys } from '../../src/app/model/entity/rows.js'
 import { type CheckResult, checkForRepair } from '../../src/app/runtime/diagnostics/check.js'
 import type { DamagedIndex } from '../../src/app/runtime/diagnostics/check-indexes.js'

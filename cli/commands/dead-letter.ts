@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { DeadLetter } from '../../src/app/index.js'
-import { parseMessageId } from '../../src/app/model/entity/message.js'
+import { parseMessageId } from '../../src/app/model/entity/messages/message.js'
 import { readDeadLetters } from '../../src/app/runtime/storage/inspect/dead-letters.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { jsonOf, timeOf } from '../../src/platform/console/commit-text.js'

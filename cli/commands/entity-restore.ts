@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { RestoreRules } from '../../src/app/model/entity/restore.js'
+import type { RestoreRules } from '../../src/app/model/entity/lifecycle/restore.js'
 import { shardNumber } from '../../src/app/model/entity/rows.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
 import { readEarlierTail } from '../../src/app/runtime/storage/earlier-tail.js'

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { Run, RunGraph, StartOptions } from '../../src/app/index.js'
-import { RejectedError } from '../../src/app/model/entity/outcome.js'
+import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { GraphNode, HistoryEvent, Run, RunGraph, RunList } from '../../src/app/index.js'
-import { RejectedError } from '../../src/app/model/entity/outcome.js'
+import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import { formatLabels } from '../../src/app/model/workflow/api/labels.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
 import { toMermaid } from '../../src/app/model/workflow/graphs/diagram.js'

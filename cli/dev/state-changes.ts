@@ -3,6 +3,7 @@
  * stored data for the new code, so hosts check it as strictly as they do in production.
  */
 
+import { type EntityTypeRow, keys, shardNumber } from '../../src/app/model/entity/rows.js'
 import {
   type Backfill,
   diffFields,
@@ -11,8 +12,7 @@ import {
   fieldName,
   haveSameParent,
   mergeFields,
-} from '../../src/app/model/entity/fields.js'
-import { type EntityTypeRow, keys, shardNumber } from '../../src/app/model/entity/rows.js'
+} from '../../src/app/model/entity/state/fields.js'
 import { entityExists, readTail } from '../../src/app/runtime/base/log.js'
 import { hasEntities, newMembers } from '../../src/app/runtime/host/register.js'
 import { registryChange } from '../../src/app/runtime/routing/registry.js'

@@ -1,4 +1,4 @@
-import type { LogTail } from '../../src/app/model/entity/log-tail.js'
+import type { LogTail } from '../../src/app/model/entity/log/log-tail.js'
 import { type EntityKey, keys, parseLogKey, type ShardKey } from '../../src/app/model/entity/rows.js'
 import { type LogRow, tailOfRows } from '../../src/app/runtime/base/log.js'
 import type { Snapshot } from '../../src/client/transactions/types.js'

@@ -1,7 +1,7 @@
 import { appLimits } from '../../src/app/model/entity/limits.js'
 import { EntityMachine } from '../../src/app/model/entity/machine.js'
 import { entityName, type ShardKey } from '../../src/app/model/entity/rows.js'
-import { decode } from '../../src/app/model/entity/values.js'
+import { decode } from '../../src/app/model/entity/values/values.js'
 import type { GraphNode } from '../../src/app/model/workflow/api/types.js'
 import { genericWorkflow } from '../../src/app/model/workflow/definitions/definition.js'
 import { roundInputOf } from '../../src/app/model/workflow/jobs/function-work.js'
@@ -47,10 +47,10 @@ export class RunExporter {
     for await (const runs of inChunks(this.#runs(shard), CONCURRENT_RUNS)) {
       // Most runs have a single page of steps, so only the first pages are read concurrently.
       const readers = runs.map((exported) => this.#steps(exported))
-      const firstSteps = await Promise.all(readers.map((reader) => reader.next()))
+      const firstEntries = await Promise.all(readers.map((reader) => reader.next()))
       for (const [at, exported] of runs.entries()) {
         // The steps come first, because the run's line says whether any of them have expired.
-        for (let step = firstSteps[at]!; !step.done; step = await readers[at]!.next())
+        for (let step = firstEntries[at]!; !step.done; step = await readers[at]!.next())
           yield ['steps', await this.#stepRecord(exported, step.value)]
         yield ['runs', await this.#runRecord(exported)]
       }

@@ -9,7 +9,7 @@ import {
   type ShardKey,
 } from '../../src/app/model/entity/rows.js'
 import { checkedValue, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
-import type { IncarnationRow } from '../../src/app/runtime/routing/incarnation.js'
+import type { IncarnationRow } from '../../src/app/runtime/routing/app-incarnation.js'
 import { keyGroupsUnder } from '../../src/app/runtime/storage/app-deletion.js'
 import { shardsOf } from '../../src/app/runtime/storage/inspect/lists.js'
 import { ValueStorage } from '../../src/app/runtime/storage/values/storage.js'

@@ -1,4 +1,4 @@
-import { RejectedError } from '../../src/app/model/entity/outcome.js'
+import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import type { StepError } from '../../src/app/model/workflow/api/types.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
 import { valueToJson } from '../../src/client/data/value-json.js'

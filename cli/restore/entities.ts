@@ -8,7 +8,7 @@ import {
   parseLogKey,
   type RowKey,
 } from '../../src/app/model/entity/rows.js'
-import { decode } from '../../src/app/model/entity/values.js'
+import { decode } from '../../src/app/model/entity/values/values.js'
 import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
 import { hasShape, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'

@@ -1,4 +1,4 @@
-import type { RestoreOutcome, RestoreRules } from '../../src/app/model/entity/restore.js'
+import type { RestoreOutcome, RestoreRules } from '../../src/app/model/entity/lifecycle/restore.js'
 
 export interface RestoreOptions extends RestoreRules {
   readonly dryRun: boolean

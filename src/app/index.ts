@@ -52,9 +52,9 @@ export type {
   ConsumerOptions,
   ConsumerStatus,
 } from './model/consumer/types.js'
+export { RejectedError } from './model/entity/calls/outcome.js'
 export { entity } from './model/entity/definition.js'
 export type { EntityIndex, Indexed, IndexRow, IndexValues } from './model/entity/indexes/types.js'
-export { RejectedError } from './model/entity/outcome.js'
 export type {
   Context,
   Creation,
@@ -72,7 +72,7 @@ export type {
   ViewContext,
   WithSchemas,
 } from './model/entity/types.js'
-export { cloneValue } from './model/entity/values.js'
+export { cloneValue } from './model/entity/values/values.js'
 export type { IndexHandle, IndexStatus } from './model/index-types.js'
 export { limit } from './model/limit/limit.js'
 export type { Limit, LimitOptions, Limits, Priority } from './model/limit/types.js'

@@ -1,13 +1,13 @@
-import type { Commit, StoredEvent } from '../app/model/entity/commit.js'
-import { decodeCommit, toStoredCommit } from '../app/model/entity/commit.js'
+import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/model/entity/calls/outcome.js'
 import { definitionOf, type EntityDefinition, expectCaller, expectId } from '../app/model/entity/definition.js'
-import { findDifference } from '../app/model/entity/equality.js'
 import { appLimits } from '../app/model/entity/limits.js'
-import { EntityMachine, type Step } from '../app/model/entity/machine.js'
-import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/model/entity/outcome.js'
+import type { Commit, StoredEvent } from '../app/model/entity/log/commit.js'
+import { decodeCommit, toStoredCommit } from '../app/model/entity/log/commit.js'
+import { EntityMachine, type Transition } from '../app/model/entity/machine.js'
 import type { EntityKey, Snapshot } from '../app/model/entity/rows.js'
 import type { Arguments, Entity, EventOf, LiveTypes, Message, Result } from '../app/model/entity/types.js'
-import { decode, encode, encodeChecked } from '../app/model/entity/values.js'
+import { findDifference } from '../app/model/entity/values/equality.js'
+import { decode, encode, encodeChecked } from '../app/model/entity/values/values.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { EPOCH_MS } from './simulator/world/process.js'
 import { InMemoryLive, type TestLive } from './test-live.js'
@@ -130,8 +130,11 @@ class InMemoryEntity {
   #commandsOf(caller: string | null): object {
     const call = (name: string, ...values: unknown[]) => {
       const args = encodeChecked('the arguments', values, appLimits)
-      const { step, outcome, failure } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args }, this.#nowMs)
-      this.#applyAndReload(() => step)
+      const { transition, outcome, failure } = this.#machine.call(
+        { id: '', issuedAt: 0, name, caller, args },
+        this.#nowMs,
+      )
+      this.#applyAndReload(() => transition)
       if (failure !== null) throw failure
       this.#connectWatchers()
       return unwrapOutcome(decode<Outcome>(outcome))
@@ -213,12 +216,12 @@ class InMemoryEntity {
     )
   }
 
-  #applyAndReload(takeStep: () => Step | null): void {
+  #applyAndReload(takeTransition: () => Transition | null): void {
     try {
-      const step = takeStep()
+      const transition = takeTransition()
       // A host finds a deletion in its snapshot. Otherwise run the reducers again, as `rebuildEntity` would.
-      const commits = step === null ? [] : [withoutDeltas(step.commit)]
-      const loaded = step?.commit.deleted ? this.#machine : this.#load(commits)
+      const commits = transition === null ? [] : [withoutDeltas(transition.commit)]
+      const loaded = transition?.commit.deleted ? this.#machine : this.#load(commits)
       // A host finds these in the snapshot of a creation.
       const { createdRevision, incarnations } = this.#machine
       if (!this.#machine.isStale) Object.assign(loaded, { createdRevision, incarnations })
@@ -230,8 +233,8 @@ class InMemoryEntity {
         throw new Error(`after a rebuild the state would differ at ${difference}: ${rule}`)
       }
       this.#stored = stored
-      if (step?.commit.deleted) this.#live?.onDeleted()
-      this.events.push(...(step?.commit.events ?? []))
+      if (transition?.commit.deleted) this.#live?.onDeleted()
+      this.events.push(...(transition?.commit.events ?? []))
     } finally {
       this.#machine = this.#load([])
     }

@@ -3,10 +3,10 @@ import { appLimits } from '../app/model/entity/limits.js'
 import { encodeInput, Inputs, parseInput } from '../app/model/entity/live/inputs.js'
 import { LiveState } from '../app/model/entity/live/state.js'
 import { evaluateLiveView } from '../app/model/entity/live/view.js'
-import type { EntityMachine, Step } from '../app/model/entity/machine.js'
+import type { EntityMachine, Transition } from '../app/model/entity/machine.js'
 import type { EntityKey } from '../app/model/entity/rows.js'
 import type { Arguments, LiveTypes, Result } from '../app/model/entity/types.js'
-import { cloneValue, encodeChecked } from '../app/model/entity/values.js'
+import { cloneValue, encodeChecked } from '../app/model/entity/values/values.js'
 import { expectArgument, expectNoExtraArguments, ONE_VALUE } from '../common/base/arguments.js'
 
 /**
@@ -99,7 +99,7 @@ export class InMemoryLive {
     return cloneValue(evaluateLiveView(target, this.#value()))
   }
 
-  runTick(machine: EntityMachine, nowMs: number): Step | null {
+  runTick(machine: EntityMachine, nowMs: number): Transition | null {
     return this.#state.tick(machine, this.#inputs.update(this.#encodedInputs, machine.pending.present), nowMs)
   }
 

@@ -3,7 +3,7 @@ import { NonRetryableError, RejectedError, SkipBranch } from '../../src/app/inde
 import { HoldfastError } from '../../src/client/index.js'
 
 const CLASSES = [
-  { type: RejectedError, path: 'app/model/entity/outcome' },
+  { type: RejectedError, path: 'app/model/entity/calls/outcome' },
   { type: NonRetryableError, path: 'app/model/workflow/api/task' },
   { type: SkipBranch, path: 'app/model/workflow/api/task' },
   { type: HoldfastError, path: 'common/base/errors' },

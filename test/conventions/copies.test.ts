@@ -75,7 +75,7 @@ const PRIVATE_ACCESS = {
     'src/app/model/entity/context.ts',
     'src/app/model/entity/isolation/draft-array.ts',
     'src/app/runtime/caller/handle.ts',
-    'src/app/runtime/worker/execution.ts',
+    'src/app/runtime/worker/task-job.ts',
     'src/app/runtime/worker/functions/step-promise.ts',
   ],
   'an object of another copy simply has no tag': ['src/app/model/entity/isolation/object-tags.ts'],

@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { isListExposure, type ListExposure } from '../../src/app/http/lists/definition.js'
 import { type Exposure, expose, exposeList } from '../../src/app/index.js'
 import { definitionOf, type EntityDefinition } from '../../src/app/model/entity/definition.js'
-import type { ViewDefinition } from '../../src/app/model/entity/view.js'
+import type { ViewDefinition } from '../../src/app/model/entity/views/view.js'
 import { type WorkflowDefinition, workflowOf } from '../../src/app/model/workflow/definitions/definition.js'
 import { root } from '../conventions/project.js'
 

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/function-job.ts
     text: |-
-      ${job.jobId.startedAt}.${this.#start.round}`
+      ${spec.jobId.startedAt}.${this.#start.round}`
     replacement: |-
-      ${job.jobId.startedAt}`
+      ${spec.jobId.startedAt}`

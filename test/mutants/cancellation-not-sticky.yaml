@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
-      && !node.spec.isNonCancellable)
+      && !step.spec.isNonCancellable)
     replacement: |-
-      && !node.spec.isNonCancellable && node.startedAt !== undefined)
+      && !step.spec.isNonCancellable && step.startedAt !== undefined)

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/steps/children.ts
     text: |-
-      actionAt(run, node).cause, attempt)
+      actionAt(run, stepNumber).cause, attempt)
     replacement: |-
-      actionAt(run, node).cause, Math.sign(attempt))
+      actionAt(run, stepNumber).cause, Math.sign(attempt))

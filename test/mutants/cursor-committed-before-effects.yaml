@@ -6,9 +6,9 @@ killedBy:
 edits:
   - file: src/app/runtime/drivers/consumers/driver.ts
     text: |-
-      const step = (ctx: PartitionContext) => {
+      const transition = (ctx: PartitionContext) => {
             record(ctx)
     replacement: |-
-      ;(await this.#activation()).step(record)
+      ;(await this.#activation()).transition(record)
           await this.#shard.commits.flushed()
-          const step = (ctx: PartitionContext) => {
+          const transition = (ctx: PartitionContext) => {

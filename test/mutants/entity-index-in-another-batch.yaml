@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/owner/indexes/entity-entries.ts
     text: |-
-      step.rows.push(...this.#update(machine, true))
+      transition.rows.push(...this.#update(machine, true))
     replacement: |-
       this.#shard.commits.add(this.#update(machine, true))

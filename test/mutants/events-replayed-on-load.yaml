@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/entities/changed-code
   title: and its history survive a changed reducer
 edits:
-  - file: src/app/model/entity/load.ts
+  - file: src/app/model/entity/state/load.ts
     text: |-
       for (const delta of commit.deltas ?? []) value = applyDelta(value, decode(delta), cost)
     replacement: |-

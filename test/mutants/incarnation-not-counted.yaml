@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/scoped-ids
   title: is new after its shard has purged more ids than it can list
 edits:
-  - file: src/app/model/entity/incarnation.ts
+  - file: src/app/model/entity/lifecycle/incarnation.ts
     text: |-
       this.#id) < latest.count
     replacement: |-

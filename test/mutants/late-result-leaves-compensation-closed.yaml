@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/steps/compensation.ts
     text: |-
-      node.missedLateResult = true
+      compensation.missedLateResult = true
     replacement: |-
-      delete node.missedLateResult
+      delete compensation.missedLateResult

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/steps/job.ts
     text: |-
-      if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
+      if (step.spec.limits !== undefined) setStatus(step, 'waiting', at)
     replacement: |-
       void at

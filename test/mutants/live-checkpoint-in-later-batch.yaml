@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/entity/live/state.ts
     text: |-
-      step.rows.push(...this.checkpoint())
+      transition.rows.push(...this.checkpoint())
     replacement: |-
-      step.rows.push()
+      transition.rows.push()

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/entities/presence
   title: costs no write while it stays connected, with {}
 edits:
-  - file: src/app/model/entity/pending-work.ts
+  - file: src/app/model/entity/pending/pending-work.ts
     text: |-
       if (this.present.size > 0) return 0
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/entities/restore
   title: keeps its later calls if the restore is repeated
 edits:
-  - file: src/app/model/entity/restore.ts
+  - file: src/app/model/entity/lifecycle/restore.ts
     text: |-
       if (isRepeat) {
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/output
   title: has all chunks once the result is known
 edits:
-  - file: src/app/runtime/worker/execution.ts
+  - file: src/app/runtime/worker/task-job.ts
     text: |-
       this.#output === null || this.#output.isEmpty
     replacement: |-

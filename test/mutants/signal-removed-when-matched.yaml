@@ -6,7 +6,7 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
-      if (node.status === 'pending' || takesSignals(node))
+      if (step.status === 'pending' || takesSignals(step))
     replacement: |-
-      if (node.status === 'triggered' && takesSignals(node)) run.function.signals.shift()
-      if (node.status === 'pending' || takesSignals(node))
+      if (step.status === 'triggered' && takesSignals(step)) run.function.signals.shift()
+      if (step.status === 'pending' || takesSignals(step))

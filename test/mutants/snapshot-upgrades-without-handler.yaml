@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/entities/changed-code
   title: leaves the entities to the old version if it rejected enough for a snapshot
 edits:
-  - file: src/app/model/entity/entity-state.ts
+  - file: src/app/model/entity/state/entity-state.ts
     text: |-
       if (this.#unmigrated === null) return snapshot
     replacement: |-

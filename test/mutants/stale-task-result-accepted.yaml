@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/jobs/jobs.ts
     text: |-
-      'running' && node.jobNumber === jobId
+      'running' && step.jobNumber === jobId
     replacement: |-
-      'running' && node.jobNumber >= jobId
+      'running' && step.jobNumber >= jobId

@@ -9,4 +9,4 @@ edits:
       state.round++
     replacement: |-
       state.round++
-      state.nextNumber = FUNCTION_NODE + 1
+      state.nextNumber = MAIN_STEP + 1

@@ -11,7 +11,7 @@ edits:
       !hasWork(run) || run.function.ready.length > 0
   - file: src/app/model/workflow/reducers/function-reducers.ts
     text: |-
-      setStatus(functionNodeOf(run), 'pending', at)
+      setStatus(mainStepOf(run), 'pending', at)
           advance(run, at)
     replacement: |-
-      setStatus(functionNodeOf(run), 'pending', at)
+      setStatus(mainStepOf(run), 'pending', at)

@@ -7,8 +7,8 @@ edits:
   - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
       this.#afterConfirmation(() => {
-              for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
+              for (const attempt of tasks) this.#dispatcher.queueOf(attempt).push(attempt)
             })
     replacement: |-
       this.#confirmedAtMs = this.#nowMs()
-            for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
+            for (const attempt of tasks) this.#dispatcher.queueOf(attempt).push(attempt)

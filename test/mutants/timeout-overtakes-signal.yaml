@@ -8,4 +8,4 @@ edits:
     text: |-
       if (next !== undefined && next.signal.at
     replacement: |-
-      if (next?.node === node && next.signal.at
+      if (next?.wait === step && next.signal.at

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/late-results
   title: is waited for after its timeout
 edits:
-  - file: src/app/runtime/worker/execution.ts
+  - file: src/app/runtime/worker/task-job.ts
     text: |-
       this.#signalHandler(fault.error)
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/priorities
   title: from a schedule is inherited by children
 edits:
-  - file: src/app/model/entity/log-writer.ts
+  - file: src/app/model/entity/log/log-writer.ts
     text: |-
       if (newWakeAt !== null) rows.push(
     replacement: |-

@@ -6,4 +6,4 @@ killedBy:
 edits:
   - file: src/app/model/workflow/steps/action.ts
     text: if (e.isDeferral)
-    replacement: if (node.kind === 'transaction') node.isInDoubt = false; if (e.isDeferral)
+    replacement: if (step.kind === 'transaction') step.isInDoubt = false; if (e.isDeferral)

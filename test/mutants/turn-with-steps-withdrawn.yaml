@@ -13,4 +13,4 @@ edits:
     text: |-
       && askedForNothing &&
     replacement: |-
-      && (askedForNothing || isActionNode(node)) &&
+      && (askedForNothing || isActionStep(step)) &&

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/drivers/runs/outputs.ts
     text: |-
-      if (isWriter(node, report)) return 'append'
+      if (isWriter(step, report)) return 'append'
     replacement: |-
-      if (isWriter(node, report) || report.chunks!.index > 0) return 'append'
+      if (isWriter(step, report) || report.chunks!.index > 0) return 'append'

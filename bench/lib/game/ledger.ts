@@ -1,7 +1,7 @@
 import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
-import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import { definitionsIn } from '../../../src/app/model/entity/definition.js'
+import type { StoredCommit } from '../../../src/app/model/entity/log/commit.js'
 import type { Change } from '../../../src/client/index.js'
 
 type State = TableState | { chips: number }

@@ -1,4 +1,4 @@
-import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
+import type { StoredCommit } from '../../../src/app/model/entity/log/commit.js'
 import type { Holdfast } from '../../../src/client/index.js'
 
 interface Bet {

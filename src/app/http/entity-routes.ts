@@ -4,9 +4,9 @@
  * `exchange.admit` checks that the server has memory for the response.
  */
 import { valueToJson } from '../../client/data/value-json.js'
+import { MissingEntityError } from '../model/entity/calls/outcome.js'
 import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
-import { requiresEntity } from '../model/entity/existence.js'
-import { MissingEntityError } from '../model/entity/outcome.js'
+import { requiresEntity } from '../model/entity/lifecycle/existence.js'
 import { sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { callerHandle, prepareCommand, prepareView } from './operations.js'

@@ -7,9 +7,9 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { isKeyDenial } from '../../common/access/grants.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
-import { maskDetails, maskSecrets } from '../model/entity/masking.js'
-import { messageOf, RejectedError } from '../model/entity/outcome.js'
-import { ThrottledError } from '../model/entity/visitor.js'
+import { maskDetails, maskSecrets } from '../model/entity/calls/masking.js'
+import { messageOf, RejectedError } from '../model/entity/calls/outcome.js'
+import { ThrottledError } from '../model/entity/calls/visitor.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {

@@ -6,7 +6,7 @@ import { expectOptions, formatArgument, invalidArgument } from '../../common/bas
 import { HoldfastError } from '../../common/base/errors.js'
 import { type EntityDefinition, expectName, handlerOf } from '../model/entity/definition.js'
 import { liveViewOf } from '../model/entity/live/definition.js'
-import { expectExposable } from '../model/entity/view.js'
+import { expectExposable } from '../model/entity/views/view.js'
 import { expectPriority } from '../model/limit/priority.js'
 import { expectIdReuse } from '../model/workflow/api/start-options.js'
 import type { WorkflowDefinition } from '../model/workflow/definitions/definition.js'

@@ -1,7 +1,6 @@
 /**
- * Applies the cluster's users and permissions at the gateway, which is an app's own HTTP server. A *principal* is an
- * identified client. A *visitor* is a client without credentials of the cluster, whom only the app's hooks can
- * identify.
+ * Applies the cluster's users and permissions at the gateway. A *principal* is an identified client. A visitor has no
+ * credentials of the cluster, so only the app's hooks can identify it.
  */
 import type { IncomingMessage } from 'node:http'
 import type { AuditLog } from '../../common/access/audit.js'
@@ -12,7 +11,7 @@ import { type HostPort, isLoopback } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
 import { credentialsOf } from '../../common/security/http.js'
-import { RejectedError } from '../model/entity/outcome.js'
+import { RejectedError } from '../model/entity/calls/outcome.js'
 import { hash } from '../model/entity/rows.js'
 
 const NO_VISITORS = `${NO_CREDENTIALS}; to serve visitors, give the app an authenticate option, such as authenticate: () => null`

@@ -1,9 +1,9 @@
 /** Runs *hooks*: the app's code that an HTTP request calls, such as `authenticate`, `authorize` and schemas. */
 import { valueFromJson, valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { RejectedError } from '../model/entity/calls/outcome.js'
 import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
 import { expectUnshared } from '../model/entity/isolation/shared-objects.js'
-import { RejectedError } from '../model/entity/outcome.js'
 import { callHandler, logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { AppPorts, HandlerScope } from '../runtime/base/ports.js'
 import type { GatewayLimits } from './limits.js'

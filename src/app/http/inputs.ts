@@ -1,8 +1,8 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
-import { findDifference, isEqualValue } from '../model/entity/equality.js'
-import { validate, validateArguments } from '../model/entity/schema.js'
+import { findDifference, isEqualValue } from '../model/entity/values/equality.js'
+import { validate, validateArguments } from '../model/entity/values/schema.js'
 import { checkedHashOf } from '../model/workflow/state/value-hash.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'

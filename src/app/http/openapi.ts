@@ -1,6 +1,6 @@
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec'
 import type { Schema } from '../../common/base/schema.js'
-import { validate } from '../model/entity/schema.js'
+import { validate } from '../model/entity/values/schema.js'
 import type { Route, RouteDescription } from './route.js'
 
 const STRING = { type: 'string' }

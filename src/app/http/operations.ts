@@ -8,7 +8,7 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
-import type { ViewDefinition } from '../model/entity/view.js'
+import type { ViewDefinition } from '../model/entity/views/view.js'
 import type { OutputEvent, OutputOptions } from '../model/workflow/api/run-types.js'
 import type { AnyHandleOptions } from '../runtime/caller/handle.js'
 import type { OutputBatch } from '../runtime/caller/output.js'

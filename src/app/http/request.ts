@@ -7,7 +7,7 @@ import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../common/json/text.js'
 import { isLoopback } from '../../common/process/addresses.js'
-import { messageOf } from '../model/entity/outcome.js'
+import { messageOf } from '../model/entity/calls/outcome.js'
 
 /** Arguments are spread into a function call, so too many would overflow the stack. */
 const ARGUMENTS_MAX = 256

@@ -5,10 +5,10 @@
 
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { RejectedError } from '../model/entity/calls/outcome.js'
+import type { Visitor } from '../model/entity/calls/visitor.js'
 import { expectId } from '../model/entity/definition.js'
-import { isRecord } from '../model/entity/equality.js'
-import { RejectedError } from '../model/entity/outcome.js'
-import type { Visitor } from '../model/entity/visitor.js'
+import { isRecord } from '../model/entity/values/equality.js'
 import { expectLabels } from '../model/workflow/api/labels.js'
 import type { Run } from '../model/workflow/api/run-types.js'
 import type { Labels } from '../model/workflow/api/types.js'

@@ -7,7 +7,7 @@ import { realClock } from '../../client/real-ports.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
 import { formatAddress, type HostPort } from '../../common/process/addresses.js'
-import { messageOf } from '../model/entity/outcome.js'
+import { messageOf } from '../model/entity/calls/outcome.js'
 import { every } from '../runtime/base/timing.js'
 import type { GatewayLimits } from './limits.js'
 

@@ -1,10 +1,7 @@
 /**
  * The public types of an app: its options, the `App` that `createApp` returns, and the handles to its entities.
  *
- * An *entity* is a durable object with a type and an id, which handles one *command* at a time. A command emits events,
- * and *reducers* apply them to the entity's state. A *view* is a read-only function of that state. A message to another
- * entity waits in its sender's *outbox*. An entity is *suspended* if its code did not return, until it is resumed. In
- * the type parameters, `S` is the state, `E` the reducers, `C` the commands and `V` the views.
+ * In the type parameters, `S` is the state, `E` the reducers, `C` the commands and `V` the views.
  */
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'

@@ -1,9 +1,4 @@
-/**
- * `createApp`, which gives the app runtime its real clock, network, TLS, watchdog and HTTP server.
- *
- * A *host* is a process that runs entities, workflows, tasks or consumers. Any other process only calls them. The
- * *gateway* is the app's own HTTP server. A *runner* is the process that starts the hosts of deployed apps.
- */
+/** `createApp`, which gives the app runtime its real clock, network, TLS, watchdog and HTTP server. */
 
 import { randomInt, randomUUID } from 'node:crypto'
 import { connectionOf } from '../../client/connections.js'

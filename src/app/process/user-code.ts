@@ -1,7 +1,7 @@
 /**
  * Runs user code in a real process, and keeps track of which code is running, so that failures can be blamed on it.
- * This serves two purposes. It informs the *watchdog*, a thread that kills the process if user code blocks it. It also
- * traces an unhandled rejection, or an exit of the process, to the code that caused it.
+ * This serves two purposes. It informs the watchdog, which kills the process if user code blocks it. It also traces an
+ * unhandled rejection, or an exit of the process, to the code that caused it.
  *
  * There are two kinds of user code. An entity's code is synchronous, and goes through `runEntity`. Tasks, consumers and
  * HTTP hooks may be asynchronous, and go through `runHandler`. Both kinds run with a `HandlerScope` in their async
@@ -10,7 +10,7 @@
 import { realClock } from '../../client/real-ports.js'
 import type { Logger } from '../../common/base/ports.js'
 import { type EntityKey, entityName } from '../model/entity/rows.js'
-import type { TimeLimit } from '../model/entity/view.js'
+import type { TimeLimit } from '../model/entity/views/view.js'
 import { logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
 import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'

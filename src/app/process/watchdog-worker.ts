@@ -4,8 +4,8 @@
  * again, and kills the process.
  *
  * One loop watches *invocations*: calls of the synchronous code of entities, each identified by the value of a shared
- * counter. One that blocks has its input *quarantined* (refused for an hour), or else its entity *suspended* (stopped
- * until an operator resumes it). The other loop watches asynchronous *handlers*, such as tasks and consumers.
+ * counter. One that blocks has its input quarantined, or else its entity suspended. The other loop watches asynchronous
+ * *handlers*, such as tasks and consumers.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'

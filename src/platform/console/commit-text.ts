@@ -1,8 +1,8 @@
 /** Formats entity commits and run history as text, for the console and the CLI. */
 
-import type { Commit } from '../../app/model/entity/commit.js'
-import { hostLabel } from '../../app/model/entity/host-name.js'
+import type { Commit } from '../../app/model/entity/log/commit.js'
 import type { HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
+import { hostLabel } from '../../app/model/entity/shard/host-name.js'
 import { taskLabel } from '../../app/model/workflow/api/task-label.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'

@@ -1,7 +1,7 @@
 import { isConsumer } from '../../app/model/consumer/consumer.js'
 import { definitionsIn, type EntityDefinition, workflowsIn } from '../../app/model/entity/definition.js'
 import { appLimits } from '../../app/model/entity/limits.js'
-import { commitLifetimeMs } from '../../app/model/entity/retention.js'
+import { commitLifetimeMs } from '../../app/model/entity/log/retention.js'
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { schedulesIn } from '../../app/model/schedule/schedule.js'
 import { scheduler } from '../../app/model/schedule/scheduler.js'

@@ -3,9 +3,9 @@
  * be interrupted at any point, and needs no lock.
  */
 
+import { messageOf } from '../../app/model/entity/calls/outcome.js'
 import { expectName } from '../../app/model/entity/definition.js'
-import { messageOf } from '../../app/model/entity/outcome.js'
-import { encode } from '../../app/model/entity/values.js'
+import { encode } from '../../app/model/entity/values/values.js'
 import { readChecked } from '../../app/runtime/base/row-shapes.js'
 import { registerApp } from '../../app/runtime/routing/home.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'

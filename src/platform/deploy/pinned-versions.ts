@@ -3,14 +3,14 @@
  * started for a task, but not for a workflow, because its host would have to own the workflow's shards. So a release must
  * itself export the versions that open runs still need.
  */
-import { RejectedError } from '../../app/model/entity/outcome.js'
+import { RejectedError } from '../../app/model/entity/calls/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
-import type { NodeSpec } from '../../app/model/workflow/graphs/graph.js'
+import type { StepSpec } from '../../app/model/workflow/graphs/graph.js'
 import { workflowKey } from '../../app/model/workflow/graphs/versions.js'
 import { RunFormatError } from '../../app/model/workflow/rows/run-format.js'
-import type { NodeState } from '../../app/model/workflow/state/node.js'
-import { nodesOf, type RunState } from '../../app/model/workflow/state/run.js'
+import { allSteps, type RunState } from '../../app/model/workflow/state/run.js'
 import { isSettled } from '../../app/model/workflow/state/status.js'
+import type { StepState } from '../../app/model/workflow/state/step.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { readRun, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
 import type { Manifest } from './manifest.js'
@@ -59,24 +59,24 @@ function mayStart(run: RunState, childId: string, { workflow, next }: { workflow
   // A workflow function that stays on an earlier release can ask for any of that release's workflows.
   const keepsOldCode = run.function !== undefined && !next.workflows.includes(`${workflow}@${run.version}`)
   if (keepsOldCode && nameOf(childId) !== workflow) return true
-  const future = nodesOf(run)
+  const future = allSteps(run)
     .filter(mayStartChildren)
     .map(({ spec }) => spec)
   if (future.some(({ target, version }) => `${target}@${version}` === childId)) return true
   // The graph of a child is not known before it starts, and may name any workflow whose version this run has pinned.
   const name = nameOf(childId)
   const isPinned = name !== workflow && `${name}@${run.versions?.[workflowKey(name)]}` === childId
-  const isFunction = ({ target, version }: NodeSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
+  const isFunction = ({ target, version }: StepSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
   return isPinned && !future.every(isFunction)
 }
 
 /** A function's signals can be parsed by its earlier release, but those of a graph cannot. */
 function awaitsParsedSignal(run: RunState): boolean {
   if (run.function !== undefined) return false
-  return nodesOf(run).some((node) => node.spec.type === 'signal' && !node.spec.hasNoSchema && !isSettled(node))
+  return allSteps(run).some((node) => node.spec.type === 'signal' && !node.spec.hasNoSchema && !isSettled(node))
 }
 
-function mayStartChildren(node: NodeState): boolean {
+function mayStartChildren(node: StepState): boolean {
   return node.kind === 'children' && !isSettled(node) && node.children.next < node.children.total
 }
 

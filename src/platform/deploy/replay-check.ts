@@ -3,8 +3,8 @@
  * loads the release. It only reads from the store, and never calls the body of a step.
  */
 
-import { maskSecrets } from '../../app/model/entity/masking.js'
-import { RejectedError } from '../../app/model/entity/outcome.js'
+import { maskSecrets } from '../../app/model/entity/calls/masking.js'
+import { RejectedError } from '../../app/model/entity/calls/outcome.js'
 import { type EntityKey, shardNumber } from '../../app/model/entity/rows.js'
 import { functionTaskId, type TaskDefinition, tasksIn } from '../../app/model/workflow/api/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/api/types.js'
@@ -13,11 +13,11 @@ import { storedValuesOf } from '../../app/model/workflow/jobs/function-work.js'
 import { queuedAddressesOf } from '../../app/model/workflow/reducers/inbox.js'
 import { skipOtherFormat } from '../../app/model/workflow/rows/run-format.js'
 import {
+  allSteps,
   type FunctionRun,
-  functionNodeOf,
   isFinished,
   isFunctionRun,
-  nodesOf,
+  mainStepOf,
 } from '../../app/model/workflow/state/run.js'
 import { sampleOpenRuns } from '../../app/runtime/diagnostics/run-sample.js'
 import { openJournal } from '../../app/runtime/storage/inspect/functions.js'
@@ -147,7 +147,7 @@ class ReplayCheck {
       const run = await readRun(this.#context.db, key).catch(skipOtherFormat)
       // The function of a stopping run takes no further turn.
       if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return
-      const { target } = functionNodeOf(run).spec
+      const { target } = mainStepOf(run).spec
       if (!(this.#tasks.has(target) || this.#successors.has(target)) || !isWanted(run)) return
       await this.#replay(key, run, target)
       this.#checked++
@@ -178,7 +178,7 @@ class ReplayCheck {
     const problem = problems.filter(Boolean).join('. Also, ')
     if (problem === '') return
     const difference = maskSecrets(problem).slice(0, DIFFERENCE_LENGTH_MAX).toWellFormed()
-    const wasBroken = run.status === 'stuck' || functionNodeOf(run).error !== null
+    const wasBroken = run.status === 'stuck' || mainStepOf(run).error !== null
     this.#report({
       workflow: key.shard.type,
       id: key.id,
@@ -208,9 +208,9 @@ class ReplayCheck {
 
 /** Runs that wait at the same steps after the same number of turns have most likely taken the same path. */
 function kindOfHistory(run: FunctionRun): string {
-  const steps = nodesOf(run).map(({ name, asked }) => `${name} after ${asked?.after}`)
+  const steps = allSteps(run).map(({ name, asked }) => `${name} after ${asked?.after}`)
   const { entries, oldPatches } = run.function
-  return [functionNodeOf(run).spec.target, entries, oldPatches, ...steps, ...queuedAddressesOf(run)].join()
+  return [mainStepOf(run).spec.target, entries, oldPatches, ...steps, ...queuedAddressesOf(run)].join()
 }
 
 function interleave<T>(lists: readonly (readonly T[])[]): T[] {

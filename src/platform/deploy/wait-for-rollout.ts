@@ -1,6 +1,6 @@
 /** Follows a change of the spec until it has taken effect, so that a command reports only what is true. */
 
-import { hostLabel } from '../../app/model/entity/host-name.js'
+import { hostLabel } from '../../app/model/entity/shard/host-name.js'
 import type { IndexStatus } from '../../app/model/index-types.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'

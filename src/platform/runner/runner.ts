@@ -1,5 +1,5 @@
+import { messageOf } from '../../app/model/entity/calls/outcome.js'
 import { expectName, isName } from '../../app/model/entity/definition.js'
-import { messageOf } from '../../app/model/entity/outcome.js'
 import type { RowKey } from '../../app/model/entity/rows.js'
 import { coalesced, every } from '../../app/runtime/base/timing.js'
 import { Waker } from '../../app/runtime/routing/waker.js'

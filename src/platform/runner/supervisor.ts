@@ -1,4 +1,4 @@
-import { messageOf } from '../../app/model/entity/outcome.js'
+import { messageOf } from '../../app/model/entity/calls/outcome.js'
 import { retryTransient } from '../../app/runtime/base/timing.js'
 import { noSuchRelease } from '../deploy/releases.js'
 import { type AppSpec, isActive, isRunning, type PlannedHost, type ProcessReport, reservedMb } from '../deploy/rows.js'

@@ -5,7 +5,7 @@ import {
   command,
   defineCommands,
   toEntityCommands,
-} from '../../../src/app/model/entity/typed-commands.js'
+} from '../../../src/app/model/entity/calls/typed-commands.js'
 import { limiterCommands } from '../../../src/app/model/limit/protocol.js'
 import { schedulerCommands } from '../../../src/app/model/schedule/scheduler.js'
 import { runCommands } from '../../../src/app/model/workflow/commands/protocol.js'

@@ -4,7 +4,7 @@ import { definitionOf } from '../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../src/app/model/entity/limits.js'
 import { evaluateLiveView } from '../../../src/app/model/entity/live/view.js'
 import { EntityMachine } from '../../../src/app/model/entity/machine.js'
-import { cloneValue, decode, encode } from '../../../src/app/model/entity/values.js'
+import { cloneValue, decode, encode } from '../../../src/app/model/entity/values/values.js'
 import { Interrupter } from '../../../src/app/process/time-limit.js'
 
 const STOPPED_CLOCK = { monotonicMs: () => 0 }
@@ -29,11 +29,11 @@ it('commits nothing of a command that is interrupted in a reducer, and discards 
   const machine = new EntityMachine(definition, key, null, appLimits)
   const call = (name: string) => ({ id: name, name, issuedAt: 0, caller: null, args: encode([]) })
   machine.call(call('open'), 0)
-  const { step, failure } = machine.call(call('spin'), 0, undefined, {
+  const { transition, failure } = machine.call(call('spin'), 0, undefined, {
     timeLimit: new Interrupter(STOPPED_CLOCK, 200).run,
   })
   expect(failure?.message).toContain('was stopped')
-  expect(step.commit.events).toBeUndefined()
+  expect(transition.commit.events).toBeUndefined()
   expect(machine.isStale).toBe(true)
 })
 

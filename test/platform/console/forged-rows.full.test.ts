@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { createApp, entity } from '../../../src/app/index.js'
 import { DeltaTag } from '../../../src/app/model/entity/delta/format.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
-import { encode } from '../../../src/app/model/entity/values.js'
+import { encode } from '../../../src/app/model/entity/values/values.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { PATHS, urlOf } from '../../../src/platform/console/layout.js'

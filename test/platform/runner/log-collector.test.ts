@@ -1,6 +1,6 @@
 import { format } from 'node:util'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { maskSecrets } from '../../../src/app/model/entity/masking.js'
+import { maskSecrets } from '../../../src/app/model/entity/calls/masking.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type LogLine, sizeOfLine } from '../../../src/platform/deploy/logs.js'
 import { LogCollector } from '../../../src/platform/runner/node/log-collector.js'

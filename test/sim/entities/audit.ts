@@ -1,6 +1,6 @@
 /** Invariant checks over the complete history of the store. Each generator yields the violations that it finds. */
 import { isDeepStrictEqual } from 'node:util'
-import { startsLog } from '../../../src/app/model/entity/commit.js'
+import { startsLog } from '../../../src/app/model/entity/log/commit.js'
 import type { ShardRecord } from '../../../src/app/model/entity/rows.js'
 import { LogCheck } from '../../../src/app/runtime/diagnostics/check-log.js'
 import type { Ledger, LedgerCommit, Log } from './ledger.js'

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/model/entity/outcome.js'
+import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/model/entity/calls/outcome.js'
 import type { EntityAddress } from '../../../src/app/runtime/base/messages.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'

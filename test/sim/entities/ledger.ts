@@ -1,5 +1,5 @@
-import type { StoredCommit } from '../../../src/app/model/entity/commit.js'
 import { INDEX_TAG } from '../../../src/app/model/entity/indexes/rows.js'
+import type { StoredCommit } from '../../../src/app/model/entity/log/commit.js'
 import {
   type DeadLetterMessage,
   type EntityKey,
@@ -9,7 +9,7 @@ import {
   type Snapshot,
   shardOfRow,
 } from '../../../src/app/model/entity/rows.js'
-import { decode } from '../../../src/app/model/entity/values.js'
+import { decode } from '../../../src/app/model/entity/values/values.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'

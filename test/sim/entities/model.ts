@@ -1,8 +1,9 @@
 /**
  * The entities of the simulated workload. Every call carries a unique token, which identifies its commit in the log.
  */
+
+import { RejectedError } from '../../../src/app/model/entity/calls/outcome.js'
 import { entity } from '../../../src/app/model/entity/definition.js'
-import { RejectedError } from '../../../src/app/model/entity/outcome.js'
 import type { Context, Entity } from '../../../src/app/model/entity/types.js'
 import type { EntityPlan } from './plan.js'
 

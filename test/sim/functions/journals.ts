@@ -1,5 +1,5 @@
 import type { RowKey } from '../../../src/app/model/entity/rows.js'
-import { decode } from '../../../src/app/model/entity/values.js'
+import { decode } from '../../../src/app/model/entity/values/values.js'
 import type { JournalEntry, StoredOutcome, StoredTurn } from '../../../src/app/model/workflow/rows/journal.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'

@@ -1,4 +1,4 @@
-import { messageOf } from '../../../src/app/model/entity/outcome.js'
+import { messageOf } from '../../../src/app/model/entity/calls/outcome.js'
 import { tasksIn } from '../../../src/app/model/workflow/api/task.js'
 import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import { retryTransient } from '../../../src/app/runtime/base/timing.js'

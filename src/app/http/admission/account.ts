@@ -3,7 +3,7 @@
  * of calls. Each open request or socket has a `Ticket`, which charges these accounts and decides what to refuse.
  */
 import { TokenBucket } from '../../../common/base/token-bucket.js'
-import { MiB, type Quota, type Scope } from './client-limits.js'
+import { MiB, type Quota, type QuotaScope } from './client-limits.js'
 
 const BURST_SECONDS = 10
 /** A token is one millisecond's worth of the quota of calls. */
@@ -31,7 +31,7 @@ interface HeldFeed {
 
 /** What one caller, address or server uses. It only counts: a `Ticket` decides. */
 export class Account<Member> {
-  readonly scope: Scope
+  readonly scope: QuotaScope
   readonly quota: Quota
   readonly held: Holdings = { connections: 0, watches: 0, bytes: 0 }
   /** The open tickets that are charged to this account. */
@@ -40,7 +40,7 @@ export class Account<Member> {
   readonly #feeds = new Map<string, Map<string, HeldFeed>>()
   readonly #calls = new TokenBucket(CALL_RATE)
 
-  constructor(scope: Scope, quota: Quota) {
+  constructor(scope: QuotaScope, quota: Quota) {
     this.scope = scope
     this.quota = quota
   }

@@ -4,13 +4,21 @@
  */
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
-import { limitMessage } from '../../model/entity/visitor.js'
+import { limitMessage } from '../../model/entity/calls/visitor.js'
 import type { HostMetrics } from '../../runtime/base/metrics.js'
 import { HttpError } from '../errors.js'
 import type { GatewayLimits } from '../limits.js'
 import { Account } from './account.js'
 import { networkOf } from './client-address.js'
-import { type ClientLimits, type LimitName, MiB, type Quota, quotasOf, type Scope, UNLIMITED } from './client-limits.js'
+import {
+  type ClientLimits,
+  type LimitName,
+  MiB,
+  type Quota,
+  type QuotaScope,
+  quotasOf,
+  UNLIMITED,
+} from './client-limits.js'
 import { type Ledger, Ticket } from './ticket.js'
 
 const SWEEP_INTERVAL_MS = 5_000
@@ -22,7 +30,7 @@ interface AdmissionDeps {
 
 /** The admission control of one HTTP service, which its requests, event streams and sockets share (decision 0130). */
 export class Admission implements Ledger {
-  readonly quotas: Readonly<Record<Scope, Quota>>
+  readonly quotas: Readonly<Record<QuotaScope, Quota>>
   readonly server: Account<Ticket>
   readonly #deps: AdmissionDeps
   readonly #accounts = new Map<string, Account<Ticket>>()
@@ -80,7 +88,7 @@ export class Admission implements Ledger {
    * `name` is null for an unknown address. Behind a framework that tells no addresses, all clients share that account,
    * so it has no limits, and only the server's limits apply.
    */
-  #accountOf(scope: Scope, name: string | null): Account<Ticket> {
+  #accountOf(scope: QuotaScope, name: string | null): Account<Ticket> {
     const key = `${scope} ${name}`
     const account = this.#accounts.get(key) ?? new Account(scope, name === null ? UNLIMITED : this.quotas[scope])
     this.#accounts.set(key, account)

@@ -2,7 +2,7 @@
  * The option `clientLimits`, and the quotas that it gives to each caller (a name from `authenticate`) and each address.
  */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
-import type { ClientScope } from '../../model/entity/visitor.js'
+import type { ClientScope } from '../../model/entity/calls/visitor.js'
 
 /** What one caller or address may use on one server. Beyond a limit, it gets 429 or `OVERLOADED`. */
 export interface ClientQuota {
@@ -55,7 +55,7 @@ export interface ClientLimits {
 
 export type LimitName = keyof ClientQuota
 export type Quota = Readonly<Record<LimitName, number>>
-export type Scope = ClientScope | 'server'
+export type QuotaScope = ClientScope | 'server'
 
 export const MiB = 1024 * 1024
 const PER_CALLER = { connections: 64, watches: 4_000, feedsPerEntity: 300, callsPerSecond: 200, cpuMsPerSecond: 100 }
@@ -75,7 +75,7 @@ export const UNLIMITED = mapLimits(() => Number.POSITIVE_INFINITY)
 export function quotasOf(
   options: ClientLimits,
   server: Pick<Quota, 'connections' | 'memoryMb'>,
-): Readonly<Record<Scope, Quota>> {
+): Readonly<Record<QuotaScope, Quota>> {
   expectClientLimits(options)
   const { perCaller = {}, perAddress = {} } = options
   const callerMb = Math.max(CALLER_MEMORY_MB_MIN, server.memoryMb / 8)

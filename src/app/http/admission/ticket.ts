@@ -4,7 +4,7 @@
  * small request. If an account runs out of memory or connections, the ticket that holds the most is *evicted* (ended).
  */
 import type { HoldfastError } from '../../../common/base/errors.js'
-import type { Visitor } from '../../model/entity/visitor.js'
+import type { Visitor } from '../../model/entity/calls/visitor.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
 import { networkOf } from './client-address.js'
 import type { LimitName } from './client-limits.js'

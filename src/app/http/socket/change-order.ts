@@ -5,8 +5,8 @@ import { HoldfastError } from '../../../common/base/errors.js'
  * Keeps the *changes* of one socket in order. A change is a request with an effect, such as a command or a signal. It
  * has a number `n`, and names its predecessor in `after`.
  *
- * A change runs only once its predecessor has an *outcome*: a final result, which a retry would get too. Suppose that
- * change 1 times out, and change 2 ran anyway. The client would resend 1, which could then take effect after 2.
+ * A change runs only once its predecessor has a final outcome, which a retry would get too. Suppose that change 1 times
+ * out, and change 2 ran anyway. The client would resend 1, which could then take effect after 2.
  */
 export class ChangeOrder {
   /** The unanswered changes, by number. Each promise resolves with whether the change has got an outcome. */

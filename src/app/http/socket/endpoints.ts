@@ -5,9 +5,9 @@
 
 import type { RequestFields } from '../../../browser/protocol.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { definitionOf, type EntityDefinition, handlerOf } from '../../model/entity/definition.js'
 import { liveViewOf } from '../../model/entity/live/definition.js'
-import { RejectedError } from '../../model/entity/outcome.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'

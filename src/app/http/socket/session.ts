@@ -1,10 +1,6 @@
 /**
  * Serves one WebSocket: it authenticates and greets the client, and then passes each numbered request to its
- * *endpoint*, the socket's equivalent of a route. The *wire* frames the messages, and the *ticket* charges them to the
- * client's quotas.
- *
- * A *change* is a request with an effect. It waits until the change before it has an *outcome*, a final result that a
- * retry would get too. To *move* a client is to ask it to open a new socket before this one is closed.
+ * `Endpoint`.
  */
 
 import {

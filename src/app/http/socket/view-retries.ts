@@ -3,8 +3,8 @@
 import { onAbort } from '../../../common/base/abort.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { isEqualValue } from '../../model/entity/equality.js'
-import { RejectedError } from '../../model/entity/outcome.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { SocketRequest } from './request.js'
 import { toWireError } from './wire-error.js'
 

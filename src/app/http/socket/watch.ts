@@ -2,7 +2,7 @@
  * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or edits
  * to the previous one, as JSON text.
  */
-import { MissingEntityError } from '../../model/entity/outcome.js'
+import { MissingEntityError } from '../../model/entity/calls/outcome.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'

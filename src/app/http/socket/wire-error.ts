@@ -1,6 +1,6 @@
 import type { WireError } from '../../../browser/protocol.js'
 import { errorCatalogue } from '../../../common/base/errors.js'
-import { RejectedError } from '../../model/entity/outcome.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { isShed, toErrorResponse, toKnownError } from '../errors.js'
 import type { ServiceState } from '../exchange.js'
 

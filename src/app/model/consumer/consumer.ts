@@ -1,7 +1,4 @@
-/**
- * Defines `consumer`, and validates its options. A *consumer* is a handler that receives the commits of all entities of
- * one type, its *source*. The source's shards are divided among *partitions*, which run in parallel.
- */
+/** Defines `consumer`, and validates its options. */
 import {
   expectArgument,
   expectNoExtraArguments,

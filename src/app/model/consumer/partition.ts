@@ -5,20 +5,20 @@
  * new offset and the handler's rows and messages are therefore written in one fenced commit, which makes them
  * exactly-once.
  *
- * A commit that the handler keeps failing on is *dead-lettered*: copied to a row and retried later, while the later
- * commits of its entity queue behind it. A commit is *missed* if it was deleted before the consumer read it.
+ * A dead-lettered commit is copied to a row and retried later, while the later commits of its entity queue behind it. A
+ * commit is *missed* if it was deleted before the consumer read it.
  */
 import { expectArgument } from '../../../common/base/arguments.js'
-import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
-import { RejectedError } from '../entity/outcome.js'
-import { compareIds, type RowKey, shardNumber } from '../entity/rows.js'
+import { RejectedError } from '../entity/calls/outcome.js'
 import {
   type CommandHandlers,
   command,
   defineCommands,
   type NoFields,
   toEntityCommands,
-} from '../entity/typed-commands.js'
+} from '../entity/calls/typed-commands.js'
+import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
+import { compareIds, type RowKey, shardNumber } from '../entity/rows.js'
 import type { Context } from '../entity/types.js'
 
 export interface CommitId {

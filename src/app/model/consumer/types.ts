@@ -1,7 +1,7 @@
 /**
  * The public types of a *consumer*: a handler that receives the commits of all entities of one type, its *source*. A
- * *commit* is one atomic record in an entity's log, with the events of one command or timer. A commit on which the
- * handler keeps failing is *dead-lettered*: set aside and retried later, so that other entities can go on.
+ * commit on which the handler keeps failing is *dead-lettered*: set aside and retried later, so that other entities can
+ * go on.
  */
 import type { Duration } from '../../../common/base/duration.js'
 import type { TupleElement } from '../../../common/base/tuple.js'

@@ -1,16 +1,14 @@
 /**
  * The `ctx` that an entity's handlers receive.
  *
- * A *step* is one state transition of an entity, such as one call of a command. (It is not a workflow's step.) While
- * the handler runs, its effects are collected in a *draft*. The draft holds the commit, and any other rows to write
- * with it.
+ * While a handler runs, its effects are collected in a `TransitionDraft`.
  */
 
 import { expectNoExtraArguments, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'
 import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { addTimerChange, type Cause, type Commit, type StepDraft } from './commit.js'
+import { messageOf } from './calls/outcome.js'
 import {
   definitionOf,
   type EntityDefinition,
@@ -20,17 +18,17 @@ import {
   handlerOf,
   timerHandlerOf,
 } from './definition.js'
-import { type Execution, executionOf } from './execution.js'
-import type { Incarnations } from './incarnation.js'
 import type { ReadOnlyAccess } from './isolation/read-only.js'
+import { type Safeguards, safeguardsOf } from './isolation/safeguards.js'
 import type { Owner } from './isolation/shared-objects.js'
+import type { Incarnations } from './lifecycle/incarnation.js'
 import type { AppLimits } from './limits.js'
-import { addMessage } from './message.js'
-import { messageOf } from './outcome.js'
-import type { PendingWork } from './pending-work.js'
-import { presentAfter } from './presence.js'
+import { addTimerChange, type Commit, type CommitCause, type TransitionDraft } from './log/commit.js'
+import { addMessage } from './messages/message.js'
+import type { PendingWork } from './pending/pending-work.js'
+import { presentAfter } from './pending/presence.js'
 import { type EntityKey, entityName, type MessageContent, type PendingMessage, type RowWrite } from './rows.js'
-import { decode, encodeChecked, expectSynchronous } from './values.js'
+import { decode, encodeChecked, expectSynchronous } from './values/values.js'
 
 /** What the context needs from its entity. `nextRevision` is the revision that the current commit will get. */
 interface ContextEntity {
@@ -53,11 +51,11 @@ interface ContextEntity {
 export interface Sender {
   /** The entity's `type/id`. */
   readonly name: string
-  /** The revision of the current step's commit. */
+  /** The revision of the current transition's commit. */
   readonly revision: number
-  /** The size of the undelivered messages, including the current step's messages. */
+  /** The size of the undelivered messages, including the current transition's messages. */
   readonly outboxBytes: number
-  /** The size of the current step's messages. */
+  /** The size of the current transition's messages. */
   readonly commitBytes: number
   /** The part of `outboxBytes` that is for one type, or for one receiver. */
   waitingBytes(type: string, to?: string): number
@@ -69,7 +67,7 @@ export interface Sender {
   readonly driverData: unknown
   /** Where the entity is stored. */
   readonly key: EntityKey
-  /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
+  /** Writes or deletes a row of the entity's shard, atomically with the commit of the current transition. */
   write(row: RowWrite): void
 }
 
@@ -87,8 +85,8 @@ export class HandlerContext {
   readonly caller: string | null
   readonly nowMs: number
   readonly #entity: ContextEntity
-  readonly #draft: StepDraft
-  readonly #execution: Execution
+  readonly #draft: TransitionDraft
+  readonly #safeguards: Safeguards
   /** Wraps `ctx.state` so that the handler cannot change it. Null if this type's handlers get the state unwrapped. */
   readonly #access: ReadOnlyAccess | null
   /**
@@ -106,7 +104,7 @@ export class HandlerContext {
    */
   static run(
     entity: ContextEntity,
-    draft: StepDraft,
+    draft: TransitionDraft,
     handler: (ctx: HandlerContext) => unknown,
     owner: Owner = Symbol(),
   ): unknown {
@@ -115,7 +113,7 @@ export class HandlerContext {
       // 'it' is the subject of the error message. The caller puts the handler's name in front.
       const result = expectSynchronous(
         'it',
-        ctx.#execution.run(() => handler(ctx)),
+        ctx.#safeguards.run(() => handler(ctx)),
       )
       // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
       if (ctx.#reducerError !== null) throw ctx.#reducerError
@@ -136,10 +134,10 @@ export class HandlerContext {
     return (context as HandlerContext)[TRACEPARENT]()
   }
 
-  private constructor(entity: ContextEntity, draft: StepDraft, owner: Owner) {
+  private constructor(entity: ContextEntity, draft: TransitionDraft, owner: Owner) {
     this.id = entity.key.id
-    this.#execution = executionOf(entity.definition)
-    this.#access = this.#execution.readOnlyAccess()
+    this.#safeguards = safeguardsOf(entity.definition)
+    this.#access = this.#safeguards.readOnlyAccess()
     this.state = this.#access?.wrap(entity.state) ?? entity.state
     this.exists = entity.exists
     this.caller = callerOf(draft.commit.cause)
@@ -162,8 +160,8 @@ export class HandlerContext {
     const entity = this.#entity
     const commit = this.#currentCommit()
     const { messageBytes, queues } = entity.pending
-    // If this step settles a message, that message is still in the outbox, but leaves it with this commit. So the sizes
-    // below are what is pending, minus that message, plus what this step has sent so far.
+    // If this transition settles a message, that message is still in the outbox, but leaves it with this commit. So the
+    // sizes below are what is pending, minus that message, plus what this transition has sent so far.
     const settled = entity.pending.settledBy(commit.cause)
     const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
     const sender = {
@@ -202,13 +200,13 @@ export class HandlerContext {
     const reducer = handlerOf(definition, 'events', name)
     expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
     // `copy` is a function. Each call of it returns a copy of the checked data.
-    const copy = this.#execution.acceptEvent(data, limits, this.#owner)
+    const copy = this.#safeguards.acceptEvent(data, limits, this.#owner)
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
       // The reducer gets its own copy, because it may mutate the data.
       const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()))
-      if (this.#execution.recordsDeltas) commit.deltas ??= []
+      if (this.#safeguards.recordsDeltas) commit.deltas ??= []
       if (delta !== null) commit.deltas!.push(delta)
       this.#access?.refresh()
     } catch (error) {
@@ -259,7 +257,7 @@ export class HandlerContext {
         expectMessageArguments?.(name, values)
         this.#entity.definition.expectSendable?.({ type, name, args: values })
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
-        this.#execution.expectUnshared('a message', values, this.#owner)
+        this.#safeguards.expectUnshared('a message', values, this.#owner)
         addMessage(this.#entity, commit, { type, to, name, args })
       }
     }
@@ -275,7 +273,7 @@ export class HandlerContext {
   }
 }
 
-function callerOf(cause: Cause): string | null {
+function callerOf(cause: CommitCause): string | null {
   if (cause.kind === 'call') return cause.call.caller
   return cause.kind === 'connect' || cause.kind === 'disconnect' ? cause.caller : null
 }

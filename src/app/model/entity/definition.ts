@@ -17,19 +17,18 @@ import { COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
-import { type CreatedBy, createdByOf } from './existence.js'
-import type { Backfill } from './fields.js'
+import { type Outcome, RejectedError } from './calls/outcome.js'
 import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
 import type { Indexed } from './indexes/types.js'
-import type { Listing } from './listing.js'
+import { type CreatedBy, createdByOf } from './lifecycle/existence.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
-import { type LogPolicy, ROLLING_LOG } from './log-policy.js'
-import { type Outcome, RejectedError } from './outcome.js'
-import { type PresenceDefinition, presenceDefinition } from './presence.js'
+import { type LogPolicy, ROLLING_LOG } from './log/log-policy.js'
+import { type PresenceDefinition, presenceDefinition } from './pending/presence.js'
+import { isTimerHandlerName, parseTimerName } from './pending/timers.js'
 import type { EntityCategory } from './rows.js'
-import { schemaMap } from './schema.js'
-import { isTimerHandlerName, parseTimerName } from './timers.js'
+import type { Listing } from './shard/listing.js'
+import type { Backfill } from './state/fields.js'
 import type {
   Commands,
   Context,
@@ -43,7 +42,8 @@ import type {
   Views,
   WithSchemas,
 } from './types.js'
-import { type ViewDefinition, viewMap } from './view.js'
+import { schemaMap } from './values/schema.js'
+import { type ViewDefinition, viewMap } from './views/view.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -57,7 +57,7 @@ export interface EntityDefinition {
    * specific fields instead, such as `isUserCode` and `log`.
    */
   readonly category: EntityCategory
-  /** Whether a user wrote the handlers and reducers. If not, they are built in and trusted. See execution.ts. */
+  /** Whether a user wrote the handlers and reducers. If not, they are built in and trusted. See `Safeguards`. */
   readonly isUserCode: boolean
   readonly log: LogPolicy
   readonly type: string

@@ -16,7 +16,7 @@ const defaults = {
   outboxBytesTarget: 1 * MiB,
   /** While an outbox is larger than this, messages that cannot wait without risking a deadlock fail. */
   outboxBytesMax: 32 * MiB,
-  /** Maximum size of one write batch of a shard. A single step that is larger gets a batch of its own. */
+  /** Maximum size of one write batch of a shard. A single transition that is larger gets a batch of its own. */
   commitBytesMax: 1 * MiB,
   /** The store's limit also has to cover the shard's record, and a row for each index whose readiness changes. */
   commitRowsMax: 940,
@@ -71,8 +71,8 @@ const defaults = {
   /** Maximum number of long polls waiting on one host. */
   watchersMax: 100_000,
   /**
-   * After this many failures of `onRejected`, its message is dead-lettered. After this many consecutive failed steps, a
-   * workflow run or consumer partition is suspended.
+   * After this many failures of `onRejected`, its message is dead-lettered. After this many consecutive failed
+   * transitions, a workflow run or consumer partition is suspended.
    */
   failuresMax: 5,
   /** An idempotency record is kept for this long, plus the retention of its entity type. */

@@ -1,8 +1,7 @@
 /**
  * Runs the handlers of one entity, and turns what they do into rows for the store.
  *
- * A *step* here is one state transition of an entity, and not a workflow's step. It becomes one commit in the entity's
- * log. A machine is *stale* if a failed handler has left changes in memory that the log does not have.
+ * A machine is *stale* if a failed handler has left changes in memory that the log does not have.
  *
  * A *gate* tells which receivers of the entity's messages are too far behind to be sent more.
  */
@@ -10,27 +9,27 @@
 import { formatArgument } from '../../../common/base/arguments.js'
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { addTimerChange, type Cause, type Commit, type StepDraft, type StoredEvent } from './commit.js'
+import { handlerError, outcomeOfError } from './calls/handler-errors.js'
+import { messageOf, type Outcome, type RejectedError } from './calls/outcome.js'
+import type { ExpectedRun, Visitor } from './calls/visitor.js'
 import { HandlerContext } from './context.js'
 import { type EntityDefinition, handlerOf, timerHandlerOf } from './definition.js'
-import { evaluateQuery, evaluateWatch } from './durable-view.js'
-import { EntityState } from './entity-state.js'
-import { executionOf } from './execution.js'
-import { expectEntity } from './existence.js'
-import { expiryTimerChange, hasExpired, isActivity, lastActivityOf } from './expiry.js'
-import { handlerError, outcomeOfError } from './handler-errors.js'
-import { Incarnations } from './incarnation.js'
 import type { IndexSpec } from './indexes/definition.js'
 import type { EntryCache } from './indexes/entries.js'
+import { safeguardsOf } from './isolation/safeguards.js'
 import type { Owner } from './isolation/shared-objects.js'
+import { expectEntity } from './lifecycle/existence.js'
+import { expiryTimerChange, hasExpired, isActivity, lastActivityOf } from './lifecycle/expiry.js'
+import { Incarnations } from './lifecycle/incarnation.js'
 import type { AppLimits } from './limits.js'
-import { detachedListing, isSameListing, type Listing } from './listing.js'
-import { initialStateOf, loadState, reducerFor } from './load.js'
-import type { LogTail } from './log-tail.js'
-import { LogWriter, type PurgedLogs } from './log-writer.js'
-import { messageOf, type Outcome, type RejectedError } from './outcome.js'
-import { PendingWork } from './pending-work.js'
-import type { PresenceChange } from './presence.js'
+import { addTimerChange, type Commit, type CommitCause, type StoredEvent, type TransitionDraft } from './log/commit.js'
+import type { LogTail } from './log/log-tail.js'
+import { LogWriter, type PurgedLogs } from './log/log-writer.js'
+import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './messages/send-gate.js'
+import { deadLetterRow, decideSettlement } from './messages/settlement.js'
+import { PendingWork } from './pending/pending-work.js'
+import type { PresenceChange } from './pending/presence.js'
+import { EXPIRY_TIMER, toStoredTimer } from './pending/timers.js'
 import {
   checkpointRow,
   type DeadLetterMessage,
@@ -42,14 +41,14 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
-import { validateArguments } from './schema.js'
-import { expectRoomToSend, outboxExhaustedError, ReceiverFullError, type SendGate } from './send-gate.js'
-import { deadLetterRow, decideSettlement } from './settlement.js'
-import type { ListingChange } from './shard-summary.js'
-import { EXPIRY_TIMER, toStoredTimer } from './timers.js'
-import { decodeArguments, encode, encodeChecked } from './values.js'
-import type { TimeLimit, ViewCall } from './view.js'
-import type { ExpectedRun, Visitor } from './visitor.js'
+import { detachedListing, isSameListing, type Listing } from './shard/listing.js'
+import type { ListingChange } from './shard/shard-summary.js'
+import { EntityState } from './state/entity-state.js'
+import { initialStateOf, loadState, reducerFor } from './state/load.js'
+import { validateArguments } from './values/schema.js'
+import { decodeArguments, encode, encodeChecked } from './values/values.js'
+import { evaluateQuery, evaluateWatch } from './views/durable-view.js'
+import type { TimeLimit, ViewCall } from './views/view.js'
 
 interface CallGuards {
   /** The call fails with this error instead of running. */
@@ -61,7 +60,7 @@ interface CallGuards {
 const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's version if you have changed its fields"
 
 const NO_REPLY = encode({}).slice()
-const MAINTENANCE: Cause = { kind: 'maintenance' }
+const MAINTENANCE: CommitCause = { kind: 'maintenance' }
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
 export interface Call {
@@ -99,19 +98,19 @@ export interface CheckedHashes {
   readonly message: string | undefined
 }
 
-/** One state transition of an entity: its commit, and all the rows that must be written atomically to record it. */
-export interface Step {
+/** One change of an entity: its commit, and all the rows that must be written atomically to record it. */
+export interface Transition {
   readonly revision: number
   readonly commit: Commit
   readonly rows: RowWrite[]
   readonly listingChange: ListingChange | null
-  /** Set if the step has dead-lettered a message. */
+  /** Set if the transition has dead-lettered a message. */
   readonly deadLetter?: DeadLetterMessage
 }
 
 /** The result of running a command. */
-export interface CallStep {
-  readonly step: Step
+export interface CallTransition {
+  readonly transition: Transition
   /** An encoded `Outcome`. */
   readonly outcome: Uint8Array
   /** Why the call failed. Null if the command returned normally or threw `RejectedError`. */
@@ -120,11 +119,12 @@ export interface CallStep {
 
 /**
  * The state machine of one entity. It runs the type's handlers against the in-memory state and returns each transition
- * as a {@link Step}. It does no I/O and reads no clock: the caller supplies the time, and must write the steps' rows in
- * order.
+ * as a {@link Transition}. It does no I/O and reads no clock: the caller supplies the time, and must write the
+ * transitions' rows in order.
  *
- * Every step goes the same way. `beginStep` starts a commit for a cause, a handler adds its effects, `finishHandlerStep`
- * creates or deletes the entity, and `finishStep` has the `LogWriter` turn the commit into rows.
+ * Every transition goes the same way. `beginTransition` starts a commit for a cause, a handler adds its effects,
+ * `finishHandlerTransition` creates or deletes the entity, and `finishTransition` has the `LogWriter` turn the commit
+ * into rows.
  */
 export class EntityMachine {
   readonly definition: EntityDefinition
@@ -138,8 +138,8 @@ export class EntityMachine {
   /** What the shard's driver has provided for the current call. See `Sender.driverData`. */
   driverData: unknown
   /**
-   * The indexes that each step must keep up to date (see `ShardIndexes.inService`). Null unless the machine runs on its
-   * shard's owner.
+   * The indexes that each transition must keep up to date (see `ShardIndexes.inService`). Null unless the machine runs
+   * on its shard's owner.
    */
   shardIndexes: { readonly inService: readonly IndexSpec[] } | null = null
   readonly #log = new LogWriter()
@@ -164,7 +164,7 @@ export class EntityMachine {
     if (tail !== null) definition.log.expectReadable(key, tail.snapshot)
     try {
       if (tail === null) this.#reset()
-      else executionOf(definition).run(() => this.#load(tail))
+      else safeguardsOf(definition).run(() => this.#load(tail))
     } catch (error) {
       const advice = 'Its rows are unchanged: run a version that can load them'
       const message = `${entityName(key)} can't be loaded: ${messageOf(error)}. ${advice}`
@@ -204,7 +204,7 @@ export class EntityMachine {
     encodeChecked('the initial state', { ...this.snapshot(), createdAt: Number.MAX_SAFE_INTEGER }, this.limits)
   }
 
-  // The entity as of its last step.
+  // The entity as of its last transition.
 
   get state(): unknown {
     return this.#state.value
@@ -219,7 +219,10 @@ export class EntityMachine {
     return this.createdRevision !== null
   }
 
-  /** Whether a step was aborted after changing the state. Memory then no longer matches the log, so reload the entity. */
+  /**
+   * Whether a transition was aborted after changing the state. Memory then no longer matches the log, so reload the
+   * entity.
+   */
   get isStale(): boolean {
     return this.#isStale
   }
@@ -327,7 +330,7 @@ export class EntityMachine {
     return this.#log.snapshots.snapshotBytes
   }
 
-  /** Makes the next step write a snapshot. */
+  /** Makes the next transition write a snapshot. */
   requireSnapshot(): void {
     this.#log.snapshots.markDue(this.limits)
   }
@@ -337,7 +340,7 @@ export class EntityMachine {
     return this.#log.snapshotRow(this)
   }
 
-  /** Returns a snapshot that refers to the state in memory. Encode it before the next step. */
+  /** Returns a snapshot that refers to the state in memory. Encode it before the next transition. */
   snapshot(): Snapshot {
     const { definition, state, pending, createdAt } = this
     const backfilled = Math.max(this.#state.loadedBackfills, definition.backfills?.length ?? 0)
@@ -374,7 +377,7 @@ export class EntityMachine {
     return atMs === 0 ? 0 : atMs + Math.floor((timerIndexPeriodMs * this.key.shard.number) / this.definition.shards)
   }
 
-  // The steps, by their cause. The steps that operators take are in repairs.ts.
+  // The transitions, by their cause. The transitions that operators take are in repairs.ts.
 
   /**
    * Runs a command. Rejections and failures also produce a commit, for two reasons. A commit succeeds only if this host
@@ -385,10 +388,10 @@ export class EntityMachine {
     nowMs: number,
     argsHash?: string,
     { refusal, timeLimit }: CallGuards = {},
-  ): CallStep {
+  ): CallTransition {
     const named = user === undefined ? { id, name, caller } : { id, name, caller, user }
     const call = argsHash === undefined ? named : { ...named, argsHash }
-    const draft = this.beginStep({ kind: 'call', call }, Math.max(nowMs, issuedAt))
+    const draft = this.beginTransition({ kind: 'call', call }, Math.max(nowMs, issuedAt))
     const { commit } = draft
     if (traceparent !== undefined) commit.traceparent = traceparent
     // Identifies this call, so that an object which it shares with other calls can be detected.
@@ -403,15 +406,15 @@ export class EntityMachine {
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
-      executionOf(this.definition).expectUnshared('the reply', reply, owner)
-      return { step: this.finishHandlerStep(draft), outcome, failure: null }
+      safeguardsOf(this.definition).expectUnshared('the reply', reply, owner)
+      return { transition: this.finishHandlerTransition(draft), outcome, failure: null }
     } catch (error) {
-      this.#abortStep(draft)
+      this.#abortTransition(draft)
       if (error instanceof ReceiverFullError) throw error
       const { outcome, failure } = outcomeOfError(this, { kind: 'command', name, owner }, error)
       const withoutEffects = { timeMs: commit.timeMs, cause: commit.cause, outcome }
-      const step = this.finishStep({ commit: withoutEffects, rows: [], needsSnapshot: false })
-      return { step, outcome: encode(outcome), failure }
+      const transition = this.finishTransition({ commit: withoutEffects, rows: [], needsSnapshot: false })
+      return { transition, outcome: encode(outcome), failure }
     }
   }
 
@@ -420,8 +423,8 @@ export class EntityMachine {
    *
    * @throws HoldfastError if the handler fails. The timer then remains pending.
    */
-  fireTimer(name: string, nowMs: number): Step {
-    return this.#runHandler(this.beginStep({ kind: 'timer', name }, nowMs), `the timer ${name}`, (ctx) => {
+  fireTimer(name: string, nowMs: number): Transition {
+    return this.#runHandler(this.beginTransition({ kind: 'timer', name }, nowMs), `the timer ${name}`, (ctx) => {
       if (name === EXPIRY_TIMER) return hasExpired(this, ctx.nowMs) ? ctx.delete() : undefined
       const { handler, key } = timerHandlerOf(this.definition, name)
       return handler(ctx, key)
@@ -433,17 +436,17 @@ export class EntityMachine {
    *
    * @throws HoldfastError if the handler fails. The set is then unchanged.
    */
-  changePresence({ handler, caller }: PresenceChange, nowMs: number): Step {
+  changePresence({ handler, caller }: PresenceChange, nowMs: number): Transition {
     const isConnect = handler === 'onConnect'
     assert(this.exists && this.#pending.present.has(caller) !== isConnect, 'presence handlers must alternate')
-    const draft = this.beginStep({ kind: isConnect ? 'connect' : 'disconnect', caller }, nowMs)
+    const draft = this.beginTransition({ kind: isConnect ? 'connect' : 'disconnect', caller }, nowMs)
     const what = `the ${handler} handler for ${formatArgument(caller)}`
     return this.#runHandler(draft, what, (ctx) => this.definition.presence?.[handler]?.(ctx, caller))
   }
 
   /** Forgets the present callers, which an earlier release of the type has stored. */
-  clearPresence(nowMs: number): Step {
-    return this.#runHandler(this.beginStep({ kind: 'presenceCleared' }, nowMs), 'a step', () => {})
+  clearPresence(nowMs: number): Transition {
+    return this.#runHandler(this.beginTransition({ kind: 'presenceCleared' }, nowMs), 'a step', () => {})
   }
 
   /**
@@ -451,15 +454,15 @@ export class EntityMachine {
    *
    * @throws HoldfastError if the handler fails.
    */
-  tick(handler: (ctx: HandlerContext) => void, nowMs: number, owner: Owner): Step | null {
-    const draft = this.beginStep({ kind: 'tick' }, nowMs)
+  tick(handler: (ctx: HandlerContext) => void, nowMs: number, owner: Owner): Transition | null {
+    const draft = this.beginTransition({ kind: 'tick' }, nowMs)
     try {
       HandlerContext.run(this, draft, handler, owner)
       const { events, sends, timers, deleted } = draft.commit
       const hasEffects = (events ?? sends ?? timers ?? deleted) !== undefined
-      return hasEffects ? this.finishHandlerStep(draft) : null
+      return hasEffects ? this.finishHandlerTransition(draft) : null
     } catch (error) {
-      this.#abortStep(draft)
+      this.#abortTransition(draft)
       throw error instanceof ReceiverFullError ? error : handlerError(this.key, 'the tick', error, TICK_ADVICE)
     }
   }
@@ -471,48 +474,48 @@ export class EntityMachine {
    * @param lastError - The last error of an `onRejected` that keeps failing. If given, the message is dead-lettered.
    * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
-  settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number, lastError?: string): Step {
-    const draft = this.beginStep({ kind: 'settlement', messageId: message.id, isDiscarded: false }, nowMs)
+  settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number, lastError?: string): Transition {
+    const draft = this.beginTransition({ kind: 'settlement', messageId: message.id, isDiscarded: false }, nowMs)
     const settlement = decideSettlement(this, message, outcome, lastError)
     if (settlement.kind === 'handled') return this.#runHandler(draft, settlement.what, settlement.handler)
-    const step = this.finishStep(draft)
-    if (settlement.kind === 'delivered') return step
-    step.rows.push(deadLetterRow(this.key, settlement.deadLetter))
-    return { ...step, deadLetter: settlement.deadLetter }
+    const transition = this.finishTransition(draft)
+    if (settlement.kind === 'delivered') return transition
+    transition.rows.push(deadLetterRow(this.key, settlement.deadLetter))
+    return { ...transition, deadLetter: settlement.deadLetter }
   }
 
   /**
-   * Runs a step that a driver or an operator initiates, rather than a call or a timer.
+   * Runs a transition that a driver or an operator initiates, rather than a call or a timer.
    *
    * @throws HoldfastError if the handler fails.
    */
-  step(handler: (ctx: HandlerContext) => void, nowMs: number): Step {
-    return this.#runHandler(this.beginStep(MAINTENANCE, nowMs), 'a step', handler)
+  transition(handler: (ctx: HandlerContext) => void, nowMs: number): Transition {
+    return this.#runHandler(this.beginTransition(MAINTENANCE, nowMs), 'a step', handler)
   }
 
-  /** Returns a step that only updates the timer index entry, or null if no update is due. */
-  maybeUpdateTimerIndex(nowMs: number): Step | null {
-    return nowMs < this.timerIndexUpdateAtMs ? null : this.finishStep(this.beginStep(MAINTENANCE, nowMs))
+  /** Returns a transition that only updates the timer index entry, or null if no update is due. */
+  maybeUpdateTimerIndex(nowMs: number): Transition | null {
+    return nowMs < this.timerIndexUpdateAtMs ? null : this.finishTransition(this.beginTransition(MAINTENANCE, nowMs))
   }
 
-  /** Returns a step that only writes a snapshot, or null if none is overdue. Aborted steps cannot write snapshots. */
-  maybeCatchUpSnapshot(nowMs: number): Step | null {
+  /** Returns a transition that only writes a snapshot, or null if none is overdue. Aborted ones cannot write it. */
+  maybeCatchUpSnapshot(nowMs: number): Transition | null {
     const isDue = this.revision > 0 && this.#log.snapshots.isOverdue(this.limits)
-    return isDue ? this.finishStep(this.beginStep(MAINTENANCE, nowMs)) : null
+    return isDue ? this.finishTransition(this.beginTransition(MAINTENANCE, nowMs)) : null
   }
 
   /**
-   * Calls `takeStep`, but undoes its handler if that sends to a receiver that the gate considers full.
+   * Calls `takeTransition`, but undoes its handler if that sends to a receiver that the gate considers full.
    *
    * @throws ReceiverFullError in that case. There is no commit, and the machine may be stale.
    */
-  withGate<T>(gate: SendGate | undefined, takeStep: () => T): T {
-    if (gate === undefined) return takeStep()
+  withGate<T>(gate: SendGate | undefined, takeTransition: () => T): T {
+    if (gate === undefined) return takeTransition()
     if (gate.expectsRefusal) this.#state.prepareRollback()
     const { addedBytes, operations } = this.#log.snapshots
     this.#gate = gate
     try {
-      return takeStep()
+      return takeTransition()
     } catch (error) {
       if (!(error instanceof ReceiverFullError)) throw error
       const isUndone = this.#state.maybeRollBack()
@@ -526,19 +529,19 @@ export class EntityMachine {
     }
   }
 
-  // The stages of a step.
+  // The stages of a transition.
 
-  beginStep(cause: Cause, nowMs: number): StepDraft {
+  beginTransition(cause: CommitCause, nowMs: number): TransitionDraft {
     assert(!this.#isStale, 'a stale entity must be reloaded before its next step')
     return { commit: { timeMs: Math.max(this.timeMs, nowMs), cause }, rows: [], needsSnapshot: false }
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
   changeState(reducer: (state: object) => void): Uint8Array | null {
-    return this.#state.change(executionOf(this.definition), this.#log.snapshots, reducer)
+    return this.#state.change(safeguardsOf(this.definition), this.#log.snapshots, reducer)
   }
 
-  /** Applies stored events to the state with this definition's reducers, without taking a step. */
+  /** Applies stored events to the state with this definition's reducers, without taking a transition. */
   replayEvents(events: readonly StoredEvent[]): void {
     for (const event of events) {
       this.changeState(reducerFor(this.definition, event))
@@ -547,7 +550,7 @@ export class EntityMachine {
   }
 
   /**
-   * Replaces the state without any event. The current step must write a snapshot.
+   * Replaces the state without any event. The current transition must write a snapshot.
    *
    * @throws HoldfastError if the state does not fit an index.
    */
@@ -556,25 +559,25 @@ export class EntityMachine {
     this.#expectIndexable()
   }
 
-  #runHandler(draft: StepDraft, what: string, handler: (ctx: HandlerContext) => unknown): Step {
+  #runHandler(draft: TransitionDraft, what: string, handler: (ctx: HandlerContext) => unknown): Transition {
     try {
       HandlerContext.run(this, draft, handler)
-      return this.finishHandlerStep(draft)
+      return this.finishHandlerTransition(draft)
     } catch (error) {
-      this.#abortStep(draft)
+      this.#abortTransition(draft)
       throw error instanceof ReceiverFullError ? error : handlerError(this.key, what, error)
     }
   }
 
-  #abortStep({ commit }: StepDraft): void {
+  #abortTransition({ commit }: TransitionDraft): void {
     // Reducers run as soon as their events are emitted, so they have already changed the state.
     if (commit.events !== undefined) this.#isStale = true
     // The first commit needs a snapshot whatever its outcome, so restore the initial state.
     if (this.revision === 0) this.#reset()
   }
 
-  /** Finishes the step of a handler that has succeeded. Only such a step creates, deletes or upgrades the entity. */
-  finishHandlerStep(draft: StepDraft): Step {
+  /** Finishes the transition of a handler that has succeeded. Only that creates, deletes or upgrades the entity. */
+  finishHandlerTransition(draft: TransitionDraft): Transition {
     const { commit } = draft
     if (this.#gate !== undefined) expectRoomToSend(this, this.#gate, commit)
     if (!commit.deleted) this.#expectIndexable()
@@ -597,18 +600,18 @@ export class EntityMachine {
       this.#state.keepMigration()
       draft.needsSnapshot = true
     }
-    if (existed === this.exists) return this.finishStep(draft)
+    if (existed === this.exists) return this.finishTransition(draft)
 
     draft.needsSnapshot = true
     // Consumers, which read only the entities of users, must learn of a creation even if it has no events.
     if (commit.events === undefined && this.definition.isUserCode) commit.setsState = true
-    const step = this.finishStep(draft)
-    step.rows.push(existenceRow(this.key, this.exists))
-    return step
+    const transition = this.finishTransition(draft)
+    transition.rows.push(existenceRow(this.key, this.exists))
+    return transition
   }
 
   /** Appends the commit to the log as it is. If this throws, the machine is stale. */
-  finishStep(draft: StepDraft): Step {
+  finishTransition(draft: TransitionDraft): Transition {
     const { commit, rows } = draft
     const wasStale = this.#isStale
     if (commit.events !== undefined) this.#state.keepChanges()
@@ -621,7 +624,7 @@ export class EntityMachine {
     return { revision: this.revision, commit, rows, listingChange: wasStale ? null : this.#updateListing() }
   }
 
-  /** Only the indexes that this code declares, and those that are in service, can fail a step. */
+  /** Only the indexes that this code declares, and those that are in service, can fail a transition. */
   #expectIndexable(): void {
     const { indexes } = this.definition
     if (indexes.length > 0) this.indexEntries.expectFit(indexes)
@@ -633,7 +636,7 @@ export class EntityMachine {
    * Even a type without a live state may have a checkpoint, from an earlier release. A later release that added `live`
    * again would load that outdated checkpoint. Deleting it blindly, once per load, is cheaper than looking for it.
    */
-  #maybeDeleteCheckpoint({ commit, rows }: StepDraft): void {
+  #maybeDeleteCheckpoint({ commit, rows }: TransitionDraft): void {
     const { isUserCode, presence, live } = this.definition
     const endsLiveState = commit.deleted || commit.cause.kind === 'presenceCleared'
     const mayBeLeftOver = presence !== undefined && live === undefined && this.exists && !this.#hasDeletedCheckpoint
@@ -642,7 +645,7 @@ export class EntityMachine {
     this.#hasDeletedCheckpoint = true
   }
 
-  #applyDeletion(draft: StepDraft): void {
+  #applyDeletion(draft: TransitionDraft): void {
     const { commit } = draft
     delete commit.timers
     const hasNothingToDelete = !this.exists && commit.events === undefined

@@ -63,11 +63,11 @@
 import { APP_KEY_TAG, appKeys, type ScannedKey } from '../../../common/base/app-keys.js'
 import { utf8FromText } from '../../../common/base/text.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import type { Backfill, Field } from './fields.js'
 import type { IndexProgress } from './indexes/progress.js'
-import type { StoredTimer } from './timers.js'
+import type { StoredTimer } from './pending/timers.js'
+import type { Backfill, Field } from './state/fields.js'
 import type { Message } from './types.js'
-import { encode } from './values.js'
+import { encode } from './values/values.js'
 
 /** Identifies a shard: the unit of ownership and of write batching. Entities are assigned to shards by hash. */
 export interface ShardKey {
@@ -272,10 +272,7 @@ export interface DeadLetterMessage {
   readonly reason: string
 }
 
-/**
- * The registration of a *host*, a process that runs an app's code. The row is rewritten only when the host expires or
- * comes back.
- */
+/** The registration of a host. The row is rewritten only when the host expires or comes back. */
 export interface HostRow {
   readonly address: string
   /** The cluster to which the host is connected. */
@@ -360,7 +357,7 @@ export interface EntityTypeRow {
 export interface RowWrite {
   readonly key: RowKey
   readonly value: Uint8Array | null
-  /** Set if several steps may write this key. A batch keeps only the last write with the same `dedupKey`. */
+  /** Set if several transitions may write this key. A batch keeps only the last write with the same `dedupKey`. */
   readonly dedupKey?: string
 }
 

@@ -1,7 +1,7 @@
 import type { Duration } from '../../../common/base/duration.js'
 import type { Schema } from '../../../common/base/schema.js'
+import type { RejectedError } from './calls/outcome.js'
 import type { EntityIndex } from './indexes/types.js'
-import type { RejectedError } from './outcome.js'
 
 /** `T`, read-only at every depth. */
 export type Immutable<T> = T extends Date | Uint8Array

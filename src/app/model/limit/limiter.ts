@@ -9,15 +9,16 @@
  * Only the *front* of the queue is in the state. The other waiters *overflow* into a row each. A command cannot read
  * rows, so the host's `LimiterDriver` scans them, and calls `refill` when the front runs low.
  */
+
+import type { Outcome } from '../entity/calls/outcome.js'
+import { type CommandHandlers, toEntityCommands } from '../entity/calls/typed-commands.js'
 import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
-import { isEqualValue } from '../entity/equality.js'
 import type { AppLimits } from '../entity/limits.js'
-import type { Outcome } from '../entity/outcome.js'
 import type { PendingMessage, RowWrite } from '../entity/rows.js'
-import { type CommandHandlers, toEntityCommands } from '../entity/typed-commands.js'
 import type { Context } from '../entity/types.js'
-import { decode, encode } from '../entity/values.js'
+import { isEqualValue } from '../entity/values/equality.js'
+import { decode, encode } from '../entity/values/values.js'
 import {
   type AcquireReply,
   type Grant,

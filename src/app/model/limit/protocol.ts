@@ -9,8 +9,9 @@
  * Every message is repeated if its outcome is unknown. That is harmless, because a run never reuses the name of a
  * permit, and answers the grant of one that it has released with `false`, which frees it.
  */
+
+import { command, defineCommands } from '../entity/calls/typed-commands.js'
 import { hash } from '../entity/rows.js'
-import { command, defineCommands } from '../entity/typed-commands.js'
 import type { Priority } from './types.js'
 
 export const LIMITER = { category: 'limiter', type: 'holdfast.limiter', shards: 16 } as const
@@ -49,18 +50,18 @@ export interface Grant {
 }
 
 /**
- * A waiter's place in the queue. Positions are served in ascending order: by priority, then round-robin among *flows*
- * (groups of fairness keys), then by arrival. queue.ts assigns them.
+ * A waiter's place in the queue. Positions are served in ascending order: by priority, then round-robin among flows,
+ * then by arrival. queue.ts assigns them.
  */
-export type Position = readonly [priority: number, round: number, arrival: number, flow: number]
+export type QueuePosition = readonly [priority: number, round: number, arrival: number, flow: number]
 
-export type AcquireReply = { readonly grant: Grant } | { readonly position: Position }
+export type AcquireReply = { readonly grant: Grant } | { readonly position: QueuePosition }
 
 export interface Release {
   /** The work may have started under this permit, which therefore counts toward the rate. */
   readonly mayHaveStarted?: boolean
   /** Lets the limiter find a waiter that is stored in a row of its own. */
-  readonly position?: Position
+  readonly position?: QueuePosition
 }
 
 /** What a run sends to a limiter. `tag` identifies the permit; see `permitNameOf`. */

@@ -10,7 +10,7 @@
  * moves it to the front in pages.
  */
 import { type EntityKey, hash, keys, type RowWrite } from '../entity/rows.js'
-import type { PermitRequest, Position } from './protocol.js'
+import type { PermitRequest, QueuePosition } from './protocol.js'
 
 /** Fairness keys are hashed, so that the state's size does not depend on their number. */
 const FLOWS_PER_PRIORITY = 1_024
@@ -19,7 +19,7 @@ const WAITER_ROW_PREFIX = 'waiter '
 export interface Waiter {
   /** The name of the permit. */
   readonly name: string
-  readonly position: Position
+  readonly position: QueuePosition
   readonly since: number
 }
 
@@ -27,7 +27,7 @@ export interface WaitQueue {
   /** In ascending order, and all before `overflowFrom`. */
   readonly front: Waiter[]
   /** No waiter in a row has a lower position. Null if there is no such row. */
-  overflowFrom: Position | null
+  overflowFrom: QueuePosition | null
   arrivals: number
   /** The round that was served last, by priority. */
   readonly rounds: Map<number, number>
@@ -41,7 +41,7 @@ export interface WaitQueue {
 /** Consecutive waiters from the start of the overflow, and the value of `overflowFrom` without them. */
 export interface OverflowPage {
   readonly waiters: readonly Waiter[]
-  readonly next: Position | null
+  readonly next: QueuePosition | null
 }
 
 export function emptyQueue(): WaitQueue {
@@ -62,15 +62,15 @@ export function estimateLength({ front, overflowFrom, flows }: WaitQueue): numbe
 }
 
 /** Orders positions by priority, then by round, then by arrival. */
-export function comparePositions(a: Position, b: Position): number {
+export function comparePositions(a: QueuePosition, b: QueuePosition): number {
   return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
 }
 
-export function isInOverflow({ overflowFrom }: WaitQueue, position: Position): boolean {
+export function isInOverflow({ overflowFrom }: WaitQueue, position: QueuePosition): boolean {
   return overflowFrom !== null && comparePositions(position, overflowFrom) >= 0
 }
 
-export function nextPosition(queue: WaitQueue, { priority, fairnessKey }: PermitRequest): Position {
+export function nextPosition(queue: WaitQueue, { priority, fairnessKey }: PermitRequest): QueuePosition {
   const flow = priority * FLOWS_PER_PRIORITY + (hash(fairnessKey) % FLOWS_PER_PRIORITY)
   const round = 1 + Math.max(queue.rounds.get(priority) ?? 0, queue.flows.get(flow)?.lastRound ?? 0)
   return [priority, round, queue.arrivals, flow]
@@ -94,7 +94,7 @@ export function dequeue(queue: WaitQueue): void {
   leaveFlow(queue, position)
 }
 
-export function leaveFlow({ flows }: WaitQueue, [, , , id]: Position): void {
+export function leaveFlow({ flows }: WaitQueue, [, , , id]: QueuePosition): void {
   const flow = flows.get(id)
   if (flow !== undefined && flow.size > 1) flow.size--
   else flows.delete(id)

@@ -4,7 +4,7 @@
  * The concurrency bounds the number of holders. The rate bounds the starts of work in a sliding window, its period.
  * Only the front of the queue is in this state, and the other waiters are in rows.
  */
-import { encode } from '../entity/values.js'
+import { encode } from '../entity/values/values.js'
 import { HOLDERS_MAX, type LimitSettings } from './protocol.js'
 import { dequeue, emptyQueue, enqueue, leaveFlow, type OverflowPage, type Waiter, type WaitQueue } from './queue.js'
 

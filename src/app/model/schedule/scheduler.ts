@@ -5,13 +5,14 @@
  * with `childEnded`, as any child does.
  *
  * Hosts register their schedules when they start. A host of a deployed app has the *generation* of its deploy, a number
- * that rises with each deploy. A *self-managed* host, which the user runs, has generation 0.
+ * that rises with each deploy. A self-managed host has generation 0.
  */
+
+import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/calls/outcome.js'
+import { type CommandHandlers, command, defineCommands, toEntityCommands } from '../entity/calls/typed-commands.js'
 import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
-import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/outcome.js'
 import type { PendingMessage } from '../entity/rows.js'
-import { type CommandHandlers, command, defineCommands, toEntityCommands } from '../entity/typed-commands.js'
 import type { RunStatus } from '../workflow/api/types.js'
 import { parentCommands } from '../workflow/state/child-protocol.js'
 import { onDue, overlapProblem, planFromNow, skip, startQueued, startRun } from './occurrences.js'

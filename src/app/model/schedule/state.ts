@@ -4,7 +4,7 @@
  * The *scheduler* is the built-in entity that holds all schedules of the app.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { RejectedError } from '../entity/outcome.js'
+import { RejectedError } from '../entity/calls/outcome.js'
 import type { Context } from '../entity/types.js'
 import type { Schedule, ScheduledRun, ScheduleStatus } from './types.js'
 

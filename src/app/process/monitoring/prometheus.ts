@@ -21,7 +21,6 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   entities: ['Entities and runs in memory', 'type'],
   outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],
   failing_timers: ['Timers that wait for a retry because their handler has failed', 'type'],
-  // *Live state* is the part of an entity that changes in memory, without commits. A *tick* updates it periodically.
   ticking_entities: ['Entities whose live state is ticking', 'type'],
   pending_bytes: ['Size of unanswered requests and uncommitted rows'],
   watchers: ['Long polls that wait for an update or a result'],

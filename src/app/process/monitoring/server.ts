@@ -12,7 +12,7 @@ import type { ListenerTls, TlsAcceptor } from '../../../common/security/acceptor
 import type { Authenticate } from '../../../common/security/credentials.js'
 import { CHALLENGE, credentialsOf, withTls } from '../../../common/security/http.js'
 import { createHonoServer, listenOn } from '../../http/server.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import { openListenerSecurity } from '../security.js'
 
 export { PrometheusHostMetrics } from './prometheus.js'

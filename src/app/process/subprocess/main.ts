@@ -1,6 +1,6 @@
 /**
- * The entry point of a subprocess, which runs the attempts of an *isolated* task (one that must not share its host's
- * process), one at a time. The host first sends `load`, and then one `run` for each attempt.
+ * The entry point of a subprocess, which runs the attempts of an isolated task, one at a time. The host first sends
+ * `load`, and then one `run` for each attempt.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -9,8 +9,8 @@ import { connect } from '../../../client/index.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { toLeveledLogger } from '../../../common/base/logger.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { setMaskedTexts } from '../../model/entity/masking.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import { setMaskedTexts } from '../../model/entity/calls/masking.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import { isTask } from '../../model/workflow/api/task.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import { encodeRunValue } from '../../model/workflow/rows/large-values.js'
@@ -32,7 +32,7 @@ import {
   type LoadRequest,
   MESSAGES_FD,
   packError,
-  type RunRequest,
+  type RunTaskRequest,
   type ToSubprocess,
 } from './protocol.js'
 
@@ -97,7 +97,7 @@ async function load(request: LoadRequest) {
   return { tasks, db, app: await createApp(db, { ...request.app, logger: log }) }
 }
 
-async function run({ task, args, fields, keys, traceparent }: RunRequest): Promise<unknown> {
+async function run({ task, args, fields, keys, traceparent }: RunTaskRequest): Promise<unknown> {
   const { tasks, db } = loaded
   const app = appForStep(loaded.app, keys)
   const { progress, write, close } = noticeSender()

@@ -36,7 +36,7 @@ export interface LoadRequest {
   }
 }
 
-export interface RunRequest {
+export interface RunTaskRequest {
   readonly task: string
   readonly args: Uint8Array
   readonly traceparent: string | undefined
@@ -46,7 +46,7 @@ export interface RunRequest {
 
 export type ToSubprocess =
   | ({ readonly kind: 'load' } & LoadRequest)
-  | ({ readonly kind: 'run' } & RunRequest)
+  | ({ readonly kind: 'run' } & RunTaskRequest)
   | { readonly kind: 'abort'; readonly reason: string }
 
 export type FromSubprocess =

@@ -1,7 +1,7 @@
 /** Calls the user's asynchronous handlers in a way that protects the host from them. */
 
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import { BuiltInGuard } from '../../model/entity/isolation/built-ins.js'
-import { messageOf } from '../../model/entity/outcome.js'
 import type { AppPorts, HandlerScope } from './ports.js'
 
 /**

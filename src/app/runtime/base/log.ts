@@ -1,7 +1,5 @@
 /**
- * Reads an entity's log from the store. The log has one *commit* per revision, and some commits also have a *snapshot*
- * of the state. The *tail* is the newest snapshot with the commits after it, which is all that is needed to load the
- * entity. An entity that has been stopped because its code hung also has a *suspension* row.
+ * Reads an entity's log from the store.
  *
  * In key order, the rows are `[shard, id]` for the suspension, and then, newest first, `[shard, id, -revision]` for a
  * commit and `[shard, id, -revision, 'state']` for its snapshot.
@@ -13,10 +11,10 @@ import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
-import { type Commit, decodeCommit } from '../../model/entity/commit.js'
-import { emptySnapshotBefore } from '../../model/entity/log-policy.js'
-import type { LogTail } from '../../model/entity/log-tail.js'
-import { inSendOrder } from '../../model/entity/outbox-rows.js'
+import { type Commit, decodeCommit } from '../../model/entity/log/commit.js'
+import { emptySnapshotBefore } from '../../model/entity/log/log-policy.js'
+import type { LogTail } from '../../model/entity/log/log-tail.js'
+import { inSendOrder } from '../../model/entity/messages/outbox-rows.js'
 import {
   type EntityKey,
   entityName,
@@ -27,7 +25,7 @@ import {
   type Snapshot,
   type Suspension,
 } from '../../model/entity/rows.js'
-import { decode } from '../../model/entity/values.js'
+import { decode } from '../../model/entity/values/values.js'
 
 /** An encoded row of an entity: a commit, a snapshot, or its suspension. */
 export interface LogRow {

@@ -3,16 +3,16 @@
 import { assertNever } from '../../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
+import type { ExpectedRun, Visitor } from '../../model/entity/calls/visitor.js'
+import type { RestoreRules } from '../../model/entity/lifecycle/restore.js'
 import type { Call } from '../../model/entity/machine.js'
-import type { MessagePosition } from '../../model/entity/message.js'
-import { messageOf } from '../../model/entity/outcome.js'
-import type { RestoreRules } from '../../model/entity/restore.js'
-import type { ViewInvocation } from '../../model/entity/view.js'
-import type { ExpectedRun, Visitor } from '../../model/entity/visitor.js'
+import type { MessagePosition } from '../../model/entity/messages/message.js'
+import type { ViewInvocation } from '../../model/entity/views/view.js'
 import type { RunStatus } from '../../model/workflow/api/types.js'
 import type { JobId } from '../../model/workflow/jobs/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/rows/large-values.js'
-import type { Position } from '../../model/workflow/rows/output-rows.js'
+import type { OutputPosition } from '../../model/workflow/rows/output-rows.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 import { STEPS_CLIENT } from './host-scheduler.js'
 
@@ -217,7 +217,7 @@ export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'calle
 }
 
 /** One change of a view: an edit of the value before, as JSON text (see apply-edit.ts), or an encoded `Outcome`. */
-export type ViewStep = { readonly position: number } & ({ readonly edit: string } | { readonly outcome: Uint8Array })
+export type FeedEntry = { readonly position: number } & ({ readonly edit: string } | { readonly outcome: Uint8Array })
 
 /** The changes for those watchers of a `WatchRequest` that have the same value. */
 export interface ViewUpdate {
@@ -225,7 +225,7 @@ export interface ViewUpdate {
   readonly cursors: number[]
   /** Null if the host has no room for another feed. The only step then has that error. */
   readonly feed: string | null
-  readonly steps: readonly ViewStep[]
+  readonly steps: readonly FeedEntry[]
 }
 
 export interface RunAddress extends EntityAddress {
@@ -237,7 +237,7 @@ export interface OutputRequest extends RunAddress {
   readonly op: 'output'
   /** Identifies the run that `after` belongs to. Null if the reader has not seen any of it. */
   readonly startedAt: number | null
-  readonly after: Position
+  readonly after: OutputPosition
   /** The first poll of a reader does not wait for events. */
   readonly isFirst: boolean
 }
@@ -247,7 +247,7 @@ export interface OutputPage {
   /** The first row may begin with events that the reader has seen. */
   readonly rows: readonly Uint8Array[]
   /** The `after` of the next poll. */
-  readonly upTo: Position
+  readonly upTo: OutputPosition
   /** Set if the run has ended, and these are its last rows. */
   readonly endedAs?: RunStatus
 }
@@ -273,8 +273,8 @@ export interface ResultChunk extends LargeValue {
   readonly chunk: Uint8Array
 }
 
-/** One attempt at a task of the run `id`. */
-export interface Job extends EntityAddress {
+/** What a worker needs for one attempt at a task of the run `id`. */
+export interface JobSpec extends EntityAddress {
   /** Identifies the job within the app. */
   readonly name: string
   readonly shard: number
@@ -307,9 +307,9 @@ export type WorkerRequest =
   /** Returns this owner's unused slots and asks for up to `count`. The worker replies once it has reserved some. */
   | { readonly op: 'slots'; readonly task: string; readonly count: number }
   /** Starts a job. The worker replies once it is done with the job, or with OVERLOADED if it has no free slot. */
-  | { readonly op: 'run'; readonly job: Job }
+  | { readonly op: 'run'; readonly job: JobSpec }
   /** Replays the function of a job without running the job. The reply is an encoded `ReplayResult`. */
-  | { readonly op: 'replay'; readonly job: Job }
+  | { readonly op: 'replay'; readonly job: JobSpec }
   /** Parses a list of `SentMessage`s with the schemas of a function. The reply has a `ParseOutcome` for each. */
   | { readonly op: 'parse'; readonly type: string; readonly task: string; readonly messages: Uint8Array }
   /**
@@ -367,7 +367,7 @@ export type Success =
   | { readonly type: 'allLeasesNeeded' }
   | { readonly type: 'views'; readonly updates: readonly ViewUpdate[] }
   | { readonly type: 'slots'; readonly count: number }
-  | { readonly type: 'jobs'; readonly jobs: readonly Pick<Job, 'id' | 'name'>[] }
+  | { readonly type: 'jobs'; readonly jobs: readonly Pick<JobSpec, 'id' | 'name'>[] }
 
 export const DONE: Success = { type: 'outcomes', outcomes: [] }
 
@@ -463,12 +463,12 @@ export function leaseBytes({ caller, input }: RenewedLease): number {
   return ITEM_BYTES + 3 * caller.length + (input?.value.length ?? 0)
 }
 
-export function viewStepBytes(step: ViewStep): number {
-  return ITEM_BYTES + ('edit' in step ? 3 * step.edit.length : step.outcome.length)
+export function feedEntryBytes(entry: FeedEntry): number {
+  return ITEM_BYTES + ('edit' in entry ? 3 * entry.edit.length : entry.outcome.length)
 }
 
 export function viewUpdateBytes({ steps }: ViewUpdate): number {
-  return steps.reduce((sum, step) => sum + viewStepBytes(step), ITEM_BYTES)
+  return steps.reduce((sum, entry) => sum + feedEntryBytes(entry), ITEM_BYTES)
 }
 
 export function isLongPoll({ op }: HostRequest): boolean {
@@ -500,7 +500,7 @@ export function workerRequestBytes(request: WorkerRequest): number {
     : 16 * ITEM_BYTES
 }
 
-export function jobNameBytes({ name }: Pick<Job, 'name'>): number {
+export function jobNameBytes({ name }: Pick<JobSpec, 'name'>): number {
   return 2 * (ITEM_BYTES + 3 * name.length)
 }
 

@@ -1,9 +1,9 @@
 /**
  * The *ports* of an app: the interfaces through which it reaches the network, the store, the clock and user code.
  *
- * A *host* is a process that runs the app's code. It is either *self-managed* (the user starts it) or *deployed* (a
- * *runner* process starts it, following a stored *plan* that lists the hosts that the app should have). The *watchdog*
- * is a thread that kills a host whose event loop is blocked, after recording which user code was running.
+ * A host is either *self-managed* (the user starts it) or *deployed* (a *runner* process starts it, following a stored
+ * *plan* that lists the hosts that the app should have). The *watchdog* is a thread that kills a host whose event loop
+ * is blocked, after recording which user code was running.
  */
 
 import type { ClientCore } from '../../../client/core.js'
@@ -12,7 +12,7 @@ import type { Principal } from '../../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
-import type { TimeLimit } from '../../model/entity/view.js'
+import type { TimeLimit } from '../../model/entity/views/view.js'
 import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { AsyncContext } from '../../model/workflow/api/task.js'
 import type { HostScheduler } from './host-scheduler.js'

@@ -5,7 +5,7 @@
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
-import { decodeArguments } from '../../model/entity/values.js'
+import { decodeArguments } from '../../model/entity/values/values.js'
 import type { IdReuse } from '../../model/workflow/api/types.js'
 import { allowsReuse } from '../../model/workflow/commands/id-reuse.js'
 import { runCommands } from '../../model/workflow/commands/protocol.js'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { ViewInvocation } from '../../model/entity/view.js'
+import type { ViewInvocation } from '../../model/entity/views/view.js'
 
 /** Identifies a view with its arguments, in a string that stays short however large they are. */
 export function viewKeyOf({ view, args }: Omit<ViewInvocation, 'caller'>): string {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../common/base/ports.js'
-import { RejectedError } from '../../model/entity/outcome.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { START_WAIT_MS } from '../base/early-calls.js'
 
 const POLL_MS = { first: 5, last: 250 }

@@ -7,6 +7,8 @@ import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument, notFound } from '../../../common/base/arguments.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
+import type { CommandCall } from '../../model/entity/calls/typed-commands.js'
+import type { Visitor } from '../../model/entity/calls/visitor.js'
 import {
   type EntityCategory,
   type EntityDefinition,
@@ -15,9 +17,7 @@ import {
 } from '../../model/entity/definition.js'
 import type { CheckedHashes } from '../../model/entity/machine.js'
 import type { EntityTypeRow } from '../../model/entity/rows.js'
-import type { CommandCall } from '../../model/entity/typed-commands.js'
-import { encodeChecked } from '../../model/entity/values.js'
-import type { Visitor } from '../../model/entity/visitor.js'
+import { encodeChecked } from '../../model/entity/values/values.js'
 import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'

@@ -5,7 +5,7 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { DeadLetter, ListDeadLettersOptions, ResendDeadLetterOptions } from '../../model/app-types.js'
-import { deadLetterKey, parseMessageId } from '../../model/entity/message.js'
+import { deadLetterKey, parseMessageId } from '../../model/entity/messages/message.js'
 import { type DeadLetterMessage, shardNumber } from '../../model/entity/rows.js'
 import type { DeadLetterRequest } from '../base/messages.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'

@@ -1,8 +1,8 @@
 /** The caller's side of large values. This uploads an input, and downloads a result. */
 
 import { HoldfastError } from '../../../common/base/errors.js'
-import { isEqualValue } from '../../model/entity/equality.js'
-import { decode } from '../../model/entity/values.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
+import { decode } from '../../model/entity/values/values.js'
 import {
   encodeRunValue,
   INLINE_INPUT_BYTES_MAX,

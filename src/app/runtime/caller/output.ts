@@ -14,7 +14,7 @@ import {
   decodeChunks,
   decodeRow,
   lastPositionOf,
-  type Position,
+  type OutputPosition,
   type Segment,
   STREAM_START,
 } from '../../model/workflow/rows/output-rows.js'
@@ -81,7 +81,7 @@ function eventsOf(segment: Segment, { type, id, startedAt, after }: OutputReques
   throw new HoldfastError('COMPACTED', `${problem}; read it again without a position`)
 }
 
-function formatPosition(startedAt: number, [revision, offset]: Position): string {
+function formatPosition(startedAt: number, [revision, offset]: OutputPosition): string {
   return `${startedAt.toString(36)}-${revision}-${offset}`
 }
 

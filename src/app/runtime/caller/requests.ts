@@ -7,10 +7,10 @@ import { expectOutsideTransaction } from '../../../client/transactions/callback-
 import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
+import { type Outcome, unwrapOutcome } from '../../model/entity/calls/outcome.js'
+import { ThrottledError } from '../../model/entity/calls/visitor.js'
 import type { Call } from '../../model/entity/machine.js'
-import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
-import { decode, encode } from '../../model/entity/values.js'
-import { ThrottledError } from '../../model/entity/visitor.js'
+import { decode, encode } from '../../model/entity/values/values.js'
 import {
   callBytes,
   type EntityAddress,

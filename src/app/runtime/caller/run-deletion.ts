@@ -5,12 +5,12 @@
  * of all descendants is searched too.
  */
 
-import type { StoredCommit } from '../../model/entity/commit.js'
-import type { LogTail } from '../../model/entity/log-tail.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
+import type { StoredCommit } from '../../model/entity/log/commit.js'
+import type { LogTail } from '../../model/entity/log/log-tail.js'
 import { EntityMachine } from '../../model/entity/machine.js'
-import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, entityName, keys, parseDescendantKey, shardNumber } from '../../model/entity/rows.js'
-import { decode } from '../../model/entity/values.js'
+import { decode } from '../../model/entity/values/values.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'
 import { CHILD_ID_PREFIX } from '../../model/workflow/graphs/graph.js'
 import { hasOutcome, type RunEntityState, type RunState, stopOf } from '../../model/workflow/state/run.js'

@@ -8,11 +8,11 @@ import {
 } from '../../../common/base/arguments.js'
 import { timeoutMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
+import type { CommandCall } from '../../model/entity/calls/typed-commands.js'
+import type { ExpectedRun } from '../../model/entity/calls/visitor.js'
 import { expectId } from '../../model/entity/definition.js'
-import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
-import type { CommandCall } from '../../model/entity/typed-commands.js'
-import type { ExpectedRun } from '../../model/entity/visitor.js'
 import { expectPriority } from '../../model/limit/priority.js'
 import type {
   InvokeOptions,

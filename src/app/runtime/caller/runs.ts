@@ -6,8 +6,8 @@ import {
   ONE_VALUE,
 } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { expectId } from '../../model/entity/definition.js'
-import { RejectedError } from '../../model/entity/outcome.js'
 import { shardNumber } from '../../model/entity/rows.js'
 import { expectLabels } from '../../model/workflow/api/labels.js'
 import type {

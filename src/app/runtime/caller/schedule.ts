@@ -2,8 +2,8 @@
  * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the scheduler, has them all.
  */
 import type { Logger } from '../../../common/base/ports.js'
+import type { Command } from '../../model/entity/calls/typed-commands.js'
 import { expectName } from '../../model/entity/definition.js'
-import type { Command } from '../../model/entity/typed-commands.js'
 import { acceptsGeneration, SCHEDULER, schedulerCommands } from '../../model/schedule/scheduler.js'
 import { requireSchedule } from '../../model/schedule/state.js'
 import type { Schedule, ScheduleHandle } from '../../model/schedule/types.js'

@@ -6,9 +6,9 @@
  */
 import { onAbort } from '../../../common/base/abort.js'
 import type { Clock } from '../../../common/base/ports.js'
+import type { Visitor } from '../../model/entity/calls/visitor.js'
 import type { AppLimits } from '../../model/entity/limits.js'
-import { encodeChecked } from '../../model/entity/values.js'
-import type { Visitor } from '../../model/entity/visitor.js'
+import { encodeChecked } from '../../model/entity/values/values.js'
 import {
   type EntityAddress,
   FORMER_FEED_PREFIX,
@@ -130,9 +130,9 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
     return DONE
   }
 
-  deliver({ feed, steps }: ViewUpdate, change: ViewChange): void {
+  deliver({ feed, steps: entries }: ViewUpdate, change: ViewChange): void {
     const [caller, , , visitor] = this.cursor
-    this.cursor = [caller, feed, steps.at(-1)!.position, visitor]
+    this.cursor = [caller, feed, entries.at(-1)!.position, visitor]
     this.timeoutMs = null
     this.isAdmitted = true
     this.#reader?.resolve({ done: false, value: change })
@@ -184,7 +184,7 @@ export class ViewPoller {
     const request = this.#deps.requests.query({ ...target, isAdmission: true, cursors: [cursor] }, timeoutMs)
     const reply = await awaitPoll(this.#deps, options.signal, request)
     if (reply?.type !== 'views') return
-    // The only step of a refusal is an error, which this throws.
+    // The only entry of a refusal is an error, which this throws.
     for (const update of reply.updates) new ViewChange(update, true).edits()
   }
 

@@ -4,7 +4,6 @@ import type { EntryPage } from '../../../client/scans/types.js'
 import type { Snapshot } from '../../../client/transactions/types.js'
 import { formatArgument } from '../../../common/base/arguments.js'
 import { encodeTuple } from '../../../common/base/tuple.js'
-import { isEqualValue } from '../../model/entity/equality.js'
 import { type IndexCatalog, isCurrentIndex, type RegisteredIndex } from '../../model/entity/indexes/catalog.js'
 import { type Entries, EntryCache, NO_ENTRIES } from '../../model/entity/indexes/entries.js'
 import { type IndexProgress, maintainedIds } from '../../model/entity/indexes/progress.js'
@@ -17,6 +16,7 @@ import {
   type ShardRecord,
   shardNumber,
 } from '../../model/entity/rows.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
 import { type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
 import type { CheckedState } from './check-log.js'
 

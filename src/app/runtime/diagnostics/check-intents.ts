@@ -1,9 +1,9 @@
 import type { RowKey } from '../../model/entity/rows.js'
 import { type IntentKey, parseIntentKey } from '../../model/workflow/effects/intents.js'
-import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
+import { allSteps, type RunState } from '../../model/workflow/state/run.js'
 
 /**
- * Checks the rows of transaction steps, the workflow steps that commit a store transaction exactly once.
+ * Checks the rows of transaction steps, the steps that commit a store transaction exactly once.
  *
  * While such a step runs, it has an intent row, without which its transaction cannot commit. The transaction writes a
  * result row. The step is in doubt from its start until the run knows whether the transaction committed. So every
@@ -34,7 +34,7 @@ export class IntentCheck {
         step?.kind === 'transaction' && step.isInDoubt && (kind === 'result' || step.status === 'running')
       if (!isExpected) yield `the ${kind} row of its step ${node} has outlived the transaction`
     }
-    for (const { spec, status, number, name } of run === undefined ? [] : nodesOf(run)) {
+    for (const { spec, status, number, name } of run === undefined ? [] : allSteps(run)) {
       if (!spec.isTransaction || status !== 'running') continue
       if (!rows.some(({ node, kind }) => node === number && kind === 'intent'))
         yield `its running transaction ${name} has no intent row`

@@ -1,7 +1,7 @@
 import type { RowKey } from '../../model/entity/rows.js'
 import { type JournalEntry, parseJournalKey } from '../../model/workflow/rows/journal.js'
 import type { RunEntityState } from '../../model/workflow/state/run.js'
-import { isFinished, nodesOf } from '../../model/workflow/state/run.js'
+import { allSteps, isFinished } from '../../model/workflow/state/run.js'
 
 /** The journal rows of one round of one run. `startedAt` tells the run from earlier runs with the same id. */
 interface StoredRound {
@@ -70,7 +70,7 @@ export class JournalCheck {
     if (length !== functionState.entries || total !== length)
       yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${functionState.entries}`
     // Steps that are still in the run's state can have spilled results too.
-    const spilledInState = nodesOf(run!).flatMap(({ number, spilledBytes }) =>
+    const spilledInState = allSteps(run!).flatMap(({ number, spilledBytes }) =>
       spilledBytes === undefined ? [] : [number],
     )
     const lost = [...spilled, ...spilledInState].find((step) => !values.has(step))

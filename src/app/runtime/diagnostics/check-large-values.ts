@@ -1,6 +1,6 @@
 import { isEdge } from '../../model/workflow/graphs/graph.js'
 import { isLargeValue, isUnderSameRoot, scopeOf, type ValueKey } from '../../model/workflow/rows/large-values.js'
-import { nodesOf, type RunState } from '../../model/workflow/state/run.js'
+import { allSteps, type RunState } from '../../model/workflow/state/run.js'
 import { childrenOf } from '../../model/workflow/state/status.js'
 import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/liveness.js'
 import { ValueStorage } from '../storage/values/storage.js'
@@ -22,16 +22,16 @@ export class LargeValueCheck {
 
   /** Collects the references in a run's state. `name` is `workflow/id`. */
   add(name: string, run: RunState): void {
-    const nodes = nodesOf(run)
+    const steps = allSteps(run)
     // The run's result and each argument of a step are either an edge from another step, or a constant value.
-    const inputs = [run.result, ...nodes.flatMap(({ spec }) => spec.inputs)]
+    const inputs = [run.result, ...steps.flatMap(({ spec }) => spec.inputs)]
     const values = [
       run.input,
       ...inputs.map((input) => !isEdge(input) && input.value),
-      ...nodes.flatMap((node) => [node.value, ...(childrenOf(node)?.results ?? [])]),
+      ...steps.flatMap((step) => [step.value, ...(childrenOf(step)?.results ?? [])]),
     ]
     // A step with many child runs stores their results in a chain of pages. Only the last page is checked.
-    const pages = nodes.map(childrenOf).flatMap((children) => (children?.lastPage ? [children.lastPage] : []))
+    const pages = steps.map(childrenOf).flatMap((children) => (children?.lastPage ? [children.lastPage] : []))
     // A reference to a value of an unrelated run can never be loaded, so it does not matter whether that value
     // exists.
     for (const key of [...values.filter(isLargeValue).map(({ $largeValue }) => $largeValue.key), ...pages])

@@ -2,7 +2,7 @@ import {
   comparePositions,
   decodeChunks,
   lastPositionOf,
-  type Position,
+  type OutputPosition,
   segmentsOf,
 } from '../../model/workflow/rows/output-rows.js'
 import type { RunState } from '../../model/workflow/state/run.js'
@@ -16,7 +16,7 @@ import type { RunState } from '../../model/workflow/state/run.js'
  */
 export class OutputCheck {
   /** By run id, the newest revision of its stream, and the earliest position that has been seen. */
-  readonly #streams = new Map<string, { readonly revision: number; earliest: Position | null }>()
+  readonly #streams = new Map<string, { readonly revision: number; earliest: OutputPosition | null }>()
   readonly #report: (id: string, problem: string) => void
 
   constructor(report: (id: string, problem: string) => void) {
@@ -29,7 +29,7 @@ export class OutputCheck {
   }
 
   /** Throws if the row cannot be decoded. */
-  addRow(id: string, last: Position, value: unknown): void {
+  addRow(id: string, last: OutputPosition, value: unknown): void {
     const stream = this.#streams.get(id) ?? { revision: last[0], earliest: null }
     this.#streams.set(id, stream)
     const segments = segmentsOf(value)

@@ -1,11 +1,11 @@
-import type { Listing } from '../../model/entity/listing.js'
 import type { ShardRecord } from '../../model/entity/rows.js'
+import type { Listing } from '../../model/entity/shard/listing.js'
 import {
   busyIndexEntry,
   descendantIndexEntry,
   labelIndexEntries,
   statusIndexEntry,
-} from '../../model/entity/shard-summary.js'
+} from '../../model/entity/shard/shard-summary.js'
 
 /**
  * Checks that a shard's indexes and counters of workflow runs match the runs that it actually stores. It adds 1 for

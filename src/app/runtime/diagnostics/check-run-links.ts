@@ -7,9 +7,9 @@ import { nextSender } from '../../model/workflow/effects/outgoing.js'
 import { skipOtherFormat } from '../../model/workflow/rows/run-format.js'
 import {
   actionsOf,
+  allSteps,
   hasOutcome,
   isFinished,
-  nodesOf,
   type RunEntityState,
   type RunState,
 } from '../../model/workflow/state/run.js'
@@ -29,7 +29,7 @@ interface StoredRun extends RunEntityState {
  *
  * A *link* should be known to both sides: the parent waits for the child, and the child has yet to report to the
  * parent. `add` pairs them up. A link that only one side has is merely suspicious, because a message between them may
- * be under way in an *outbox*, the sender's undelivered messages. So `finish` reads both runs again.
+ * be under way in an outbox. So `finish` reads both runs again.
  */
 export class RunLinkCheck {
   readonly #db: Holdfast
@@ -52,14 +52,14 @@ export class RunLinkCheck {
       this.#addLink(name, `${parent.type}/${parent.id}`)
     if (messages.length === 0 && nextSender(run) !== undefined)
       yield 'it has a message to send, but its outbox is empty'
-    for (const node of nodesOf(run)) {
+    for (const step of allSteps(run)) {
       if (
-        node.kind === 'command' &&
-        node.status === 'running' &&
-        node.isSent &&
-        !messages.some((message) => message.node === node.number)
+        step.kind === 'command' &&
+        step.status === 'running' &&
+        step.isSent &&
+        !messages.some((message) => message.node === step.number)
       )
-        yield `${node.name} waits for a command that is not in the outbox`
+        yield `${step.name} waits for a command that is not in the outbox`
     }
   }
 
@@ -119,7 +119,7 @@ function isAwaited(run: RunState): boolean {
 
 function awaitedChildren({ run }: StoredRun): string[] {
   if (run === undefined || run.status === 'terminated') return []
-  return nodesOf(run).flatMap((node) =>
-    (childrenOf(node)?.open ?? []).map((child) => `${node.spec.target}/${childId(run, node.number, child)}`),
+  return allSteps(run).flatMap((step) =>
+    (childrenOf(step)?.open ?? []).map((child) => `${step.spec.target}/${childId(run, step.number, child)}`),
   )
 }

@@ -6,7 +6,7 @@ import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, notFound } from '../../../common/base/arguments.js'
 import type { AppDefinitions } from '../../model/app-types.js'
-import type { StoredCommit } from '../../model/entity/commit.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import {
   DEFINITION_OPTION_TYPES,
   definitionsIn,
@@ -16,9 +16,9 @@ import {
 } from '../../model/entity/definition.js'
 import type { Entries } from '../../model/entity/indexes/entries.js'
 import { INDEX_TAG, parseEntriesKey } from '../../model/entity/indexes/rows.js'
-import type { Listing } from '../../model/entity/listing.js'
-import { markedFormatOf } from '../../model/entity/log-policy.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import type { StoredCommit } from '../../model/entity/log/commit.js'
+import { markedFormatOf } from '../../model/entity/log/log-policy.js'
+import type { Timer } from '../../model/entity/pending/timers.js'
 import {
   type DeadLetterMessage,
   type EntityFailure,
@@ -41,7 +41,7 @@ import {
   shardNumber,
   shardOfRow,
 } from '../../model/entity/rows.js'
-import type { Timer } from '../../model/entity/timers.js'
+import type { Listing } from '../../model/entity/shard/listing.js'
 import type { Message } from '../../model/entity/types.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { genericWorkflow } from '../../model/workflow/definitions/definition.js'

@@ -11,8 +11,8 @@
  * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
  */
 import type { Holdfast } from '../../../client/types.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityCategory } from '../../model/entity/definition.js'
-import { messageOf } from '../../model/entity/outcome.js'
 import {
   type EntityTypeRow,
   type FailureKind,
@@ -26,7 +26,7 @@ import {
   type Suspension,
   shardNumber,
 } from '../../model/entity/rows.js'
-import { WARNED_ENTITIES_MAX } from '../../model/entity/usage.js'
+import { WARNED_ENTITIES_MAX } from '../../model/entity/state/usage.js'
 import { describeNotReady, readIndexStatuses } from '../storage/indexes/status.js'
 import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'

@@ -2,8 +2,8 @@
  * Implements `App`, the object that `createApp` returns, and its startup and shutdown.
  *
  * Every process with an `App` is a *caller*: it can send requests to entities and workflow runs. A process that lists
- * definitions is also a *host*: it owns shards, runs tasks in its worker, and announces itself with heartbeats in the
- * app's *registry* in the store. The *directory* is a process's cached view of that registry.
+ * definitions is also a host: it owns shards, runs tasks in its worker, and announces itself with heartbeats in the
+ * app's registry. The *directory* is a process's cached view of that registry.
  *
  * The functions named `…Of(app)` give other parts of Holdfast access to internals that the public `App` type hides.
  */
@@ -22,6 +22,7 @@ import type {
   WaitingMessage,
 } from '../../model/app-types.js'
 import type { ConsumerHandle } from '../../model/consumer/types.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import {
   DEFINITION_OPTION_TYPES,
   definitionOf,
@@ -31,9 +32,8 @@ import {
   expectName,
   listedDefinitions,
 } from '../../model/entity/definition.js'
-import { newHostId } from '../../model/entity/host-name.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import { newHostId } from '../../model/entity/shard/host-name.js'
 import { schedulesIn } from '../../model/schedule/schedule.js'
 import { SCHEDULER } from '../../model/schedule/scheduler.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from '../../model/schedule/types.js'
@@ -62,10 +62,10 @@ import { registerSchedules, scheduleHandle } from '../caller/schedule.js'
 import { ViewPoller } from '../caller/view-poller.js'
 import { withLimiter } from '../drivers/limits/hosted.js'
 import { withMemoryOptions } from '../owner/memory.js'
+import { AppDeletedError, joinIncarnation } from '../routing/app-incarnation.js'
 import { HEARTBEAT_MS } from '../routing/failure-detector.js'
 import { registerApp } from '../routing/home.js'
 import { InboundConnections } from '../routing/inbound.js'
-import { AppDeletedError, joinIncarnation } from '../routing/incarnation.js'
 import { TICK_MS } from '../routing/link.js'
 import type { PauseFollower } from '../routing/pause-follower.js'
 import { rejectIncompatibleHosts } from '../routing/protocol-version.js'

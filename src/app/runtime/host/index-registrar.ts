@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { isEqualValue } from '../../model/entity/equality.js'
 import {
   type IndexCatalog,
   type IndexRelease,
@@ -11,7 +11,7 @@ import {
   withRelease,
 } from '../../model/entity/indexes/catalog.js'
 import { type IndexSpec, signatureOf } from '../../model/entity/indexes/definition.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { IndexSelector } from '../base/messages.js'
 import type { HostServices } from '../owner/services.js'
 import type { LocalHost } from '../routing/router.js'
@@ -21,9 +21,9 @@ import type { StoredIndex } from '../storage/indexes/read.js'
 /**
  * Keeps each entity type's catalog of indexes in line with the code that the app's hosts run.
  *
- * An index is identified by its *signature*, which is derived from its declaration. A catalog also records the current
- * *release* (the version and signatures of the host that started last) and the one before it. An index is *dropped*
- * from the catalog once neither of these releases nor any live host declares it. Its rows are *purged* afterwards.
+ * A catalog records the current release, which is that of the host that started last, and the one before it. An index
+ * is *dropped* from the catalog once neither of these releases nor any live host declares it. Its rows are *purged*
+ * afterwards.
  *
  * Every host runs this. The `with…` functions return the same catalog object if they change nothing.
  */

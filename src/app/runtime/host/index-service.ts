@@ -1,7 +1,7 @@
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { AnyQuery } from '../../../common/base/index-keys.js'
-import { decodeArguments, encode } from '../../model/entity/values.js'
+import { decodeArguments, encode } from '../../model/entity/values/values.js'
 import type { IndexStatus } from '../../model/index-types.js'
 import { rethrowExpiredScan } from '../base/log.js'
 import { failureOf, type IndexRequest, overloaded, type Respond } from '../base/messages.js'

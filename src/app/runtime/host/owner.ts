@@ -1,7 +1,7 @@
 import { backoffMs } from '../../../common/base/backoff.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { hasIndexWork } from '../../model/entity/indexes/progress.js'
-import { messageOf } from '../../model/entity/outcome.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'

@@ -1,8 +1,7 @@
 /**
  * One entity in the memory of the host that owns its shard.
  *
- * A *step* here is one state transition of the entity, and not a workflow's step. A *sweep* is the host's periodic
- * maintenance, which also evicts unused entities.
+ * A *sweep* is the host's periodic maintenance, which also evicts unused entities.
  *
  * A *suspended* entity runs no code at all. A *quarantine* is milder: it restricts only the inputs that have blocked a
  * host before.
@@ -10,9 +9,8 @@
 
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { expectLoadable } from '../../model/entity/loadable.js'
-import type { LogTail } from '../../model/entity/log-tail.js'
-import { EntityMachine, type Step } from '../../model/entity/machine.js'
+import type { LogTail } from '../../model/entity/log/log-tail.js'
+import { EntityMachine, type Transition } from '../../model/entity/machine.js'
 import {
   type EntityKey,
   entityName,
@@ -21,6 +19,7 @@ import {
   type Suspension,
   suspensionRows,
 } from '../../model/entity/rows.js'
+import { expectLoadable } from '../../model/entity/state/loadable.js'
 import { readEntity, type StoredEntity } from '../base/log.js'
 import { type ErasureRequest, type Failure, failure, failureOf, type Respond, unavailable } from '../base/messages.js'
 import type { ActiveEntity } from './active-entity.js'
@@ -40,8 +39,8 @@ import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import type { HostServices, ShardServices } from './services.js'
 import type { StateWarnings } from './state-warnings.js'
-import { StepRunner } from './step-runner.js'
 import { EntityTimers } from './timers.js'
+import { TransitionRunner } from './transition-runner.js'
 import { EntityWatchers } from './watch/entity-watchers.js'
 
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
@@ -96,10 +95,10 @@ type Phase = LoadingEntity | LoadedEntity | FailedEntity
 
 /**
  * An entity in the memory of its shard's owner, like an activation in Orleans. This class has its life cycle: it loads
- * the entity, records its steps, and starts the work that they leave pending. requests.ts serves its requests.
+ * the entity, records its transitions, and starts the work that they leave pending. requests.ts serves its requests.
  *
- * A step applies to memory at once, and is committed later with the shard's next batch. Replies, query results, messages
- * and watch updates are held back until the steps that they depend on are committed.
+ * A transition applies to memory at once, and is committed later with the shard's next batch. Replies, query results,
+ * messages and watch updates are held back until the transitions that they depend on are committed.
  *
  * A host holds very many idle entities, so the parts that most of them never need are created on first use.
  */
@@ -130,7 +129,7 @@ export class Activation implements ActiveEntity {
   readonly #entries: EntityEntries
   /** The first successful load creates it. It outlasts reloads, as do the following parts. */
   #deduplicator: CallDeduplicator | null = null
-  #steps: StepRunner | null = null
+  #transitions: TransitionRunner | null = null
   #timers: EntityTimers | null = null
   #outbox: EntityOutbox | null = null
   #watchers: EntityWatchers | null = null
@@ -164,9 +163,9 @@ export class Activation implements ActiveEntity {
     return this.#phase.kind === 'failed' ? this.#phase.failure : unavailable('the entity is being loaded')
   }
 
-  get steps(): StepRunner {
-    this.#steps ??= new StepRunner(this)
-    return this.#steps
+  get transitions(): TransitionRunner {
+    this.#transitions ??= new TransitionRunner(this)
+    return this.#transitions
   }
 
   /** Null until the entity has had a message to deliver. */
@@ -262,38 +261,38 @@ export class Activation implements ActiveEntity {
   }
 
   /**
-   * Adds a step to the shard's next batch, and tells the driver, the indexes and the watchers about it. The step may
-   * make watched views run again. `author` names the accounts that pay for that CPU time.
+   * Adds a transition to the shard's next batch, and tells the driver, the indexes and the watchers about it. The
+   * transition may make watched views run again. `author` names the accounts that pay for that CPU time.
    */
-  record(machine: EntityMachine, step: Step, author = NO_ACCOUNTS): void {
+  record(machine: EntityMachine, transition: Transition, author = NO_ACCOUNTS): void {
     const { shard } = this
     this.markUsed()
     this.#maybeOpenOutbox(machine)
-    shard.driver?.beforeCommit?.(this, step)
-    this.#entries.addTo(step, machine)
-    shard.commits.addStep(step)
+    shard.driver?.beforeCommit?.(this, transition)
+    this.#entries.addTo(transition, machine)
+    shard.commits.addTransition(transition)
     shard.failures.onProgress(this.key.id, machine.pending)
-    shard.commits.afterCommit(() => this.#onStepCommitted(step))
-    this.#watchers?.record(machine, step, author)
-    if (step.commit.deleted) this.live?.onDeleted(step.revision)
+    shard.commits.afterCommit(() => this.#onTransitionCommitted(transition))
+    this.#watchers?.record(machine, transition, author)
+    if (transition.commit.deleted) this.live?.onDeleted(transition.revision)
     shard.stateWarnings.check({ machine, live: this.live })
     this.live?.followPresence()
-    if (!machine.isStale) shard.driver?.onChange(this, step)
+    if (!machine.isStale) shard.driver?.onChange(this, transition)
   }
 
-  /** Takes a step for the shard's driver, and writes `rows` atomically with it. Returns false if that was not possible. */
-  step<Context>(handler: (ctx: Context) => void, rows: readonly RowWrite[] = []): boolean {
+  /** Takes a transition for the shard's driver, and writes `rows` atomically with it. Returns false if it cannot. */
+  transition<Context>(handler: (ctx: Context) => void, rows: readonly RowWrite[] = []): boolean {
     const { machine, shard } = this
     if (machine === null || shard.phase !== 'owned') return false
     const take = () => {
-      const step = machine.step(handler as (ctx: unknown) => void, shard.nowMs())
-      step.rows.push(...rows)
-      return step
+      const transition = machine.transition(handler as (ctx: unknown) => void, shard.nowMs())
+      transition.rows.push(...rows)
+      return transition
     }
-    return this.steps.attempt(machine, { take })
+    return this.transitions.attempt(machine, { take })
   }
 
-  /** Called once for each committed batch that has a step of this entity. */
+  /** Called once for each committed batch that has a transition of this entity. */
   onCommitted(): void {
     this.#watchers?.publish()
     this.live?.publish()
@@ -480,7 +479,7 @@ export class Activation implements ActiveEntity {
     this.#entries.reconcile(machine)
     shard.stateWarnings.check(this)
     shard.host.memory.grow(0, this.bytes)
-    // An aborted step cannot write a snapshot, so a series of them would make each reload longer than the last.
+    // An aborted transition cannot write a snapshot, so a series of them would make each reload longer than the last.
     const snapshot = isReload ? machine.maybeCatchUpSnapshot(shard.nowMs()) : null
     if (snapshot !== null) this.record(machine, snapshot)
   }
@@ -514,13 +513,13 @@ export class Activation implements ActiveEntity {
     this.#phase = { kind: 'failed', failure: reason }
   }
 
-  #onStepCommitted(step: Step): void {
+  #onTransitionCommitted(transition: Transition): void {
     const { shard, key } = this
-    this.committed = step.revision
+    this.committed = transition.revision
     shard.justCommitted.add(this)
-    if (step.deadLetter !== undefined) logDeadLetter(shard, key, step.deadLetter)
+    if (transition.deadLetter !== undefined) logDeadLetter(shard, key, transition.deadLetter)
     if (shard.definition.warningOf !== undefined)
-      logWarnings(shard, { id: key.id, step, fields: shard.driver?.logFieldsOf?.(key.id) })
+      logWarnings(shard, { id: key.id, transition, fields: shard.driver?.logFieldsOf?.(key.id) })
   }
 
   #maybeOpenOutbox({ pending }: EntityMachine): void {
@@ -529,7 +528,7 @@ export class Activation implements ActiveEntity {
 
   /** Returns when to try next, or Infinity if a commit will cause the next attempt. */
   #fireDueTimers(machine: EntityMachine, nowMs: number): number {
-    const backoffUntilMs = this.#steps?.backoffUntilMs ?? 0
+    const backoffUntilMs = this.#transitions?.backoffUntilMs ?? 0
     if (nowMs < backoffUntilMs) return backoffUntilMs
     const { firstDueMs } = machine.pending.timers
     if (firstDueMs > nowMs) {
@@ -544,7 +543,7 @@ export class Activation implements ActiveEntity {
   #maybeClearPresence(): void {
     const { machine } = this
     if (machine === null || machine.pending.present.size === 0) return
-    this.steps.attempt(machine, { take: () => machine.clearPresence(this.shard.nowMs()) })
+    this.transitions.attempt(machine, { take: () => machine.clearPresence(this.shard.nowMs()) })
   }
 
   #setAlarm(atMs: number): void {
@@ -553,7 +552,7 @@ export class Activation implements ActiveEntity {
 
   #writeSuspension(suspension: Suspension | null): void {
     this.#timers?.forgetFailures()
-    this.#steps?.endBackoff()
+    this.#transitions?.endBackoff()
     this.presence?.retryNow()
     this.live?.retryNow()
     this.shard.commits.add(suspensionRows(this.key, suspension))

@@ -1,4 +1,4 @@
-import type { EntityMachine, Step } from '../../model/entity/machine.js'
+import type { EntityMachine, Transition } from '../../model/entity/machine.js'
 import type { EntityKey } from '../../model/entity/rows.js'
 import type { HandlerGuard } from './handler-guard.js'
 import type { ShardServices } from './services.js'
@@ -15,8 +15,8 @@ export interface ActiveEntity {
   readonly guard: HandlerGuard
   /** Runs `action` now, or after the load in progress, even if that fails. It never runs once the shard is lost. */
   whenLoaded(action: () => void): void
-  /** Adds a step that the machine has just taken to the shard's next batch. */
-  record(machine: EntityMachine, step: Step): void
-  /** Loads the entity again if a step was aborted after it had changed the state. */
+  /** Adds a transition that the machine has just taken to the shard's next batch. */
+  record(machine: EntityMachine, transition: Transition): void
+  /** Loads the entity again if a transition was aborted after it had changed the state. */
   reloadIfStale(): void
 }

@@ -1,15 +1,15 @@
 /**
  * An entity's messages wait in its outbox until their receiver has taken them. A receiver is *full* if too many bytes
- * wait for it, and steps that send to it are then refused (decisions 0050 and 0088).
+ * wait for it, and transitions that send to it are then refused (decisions 0050 and 0088).
  *
- * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the step if one of
- * its receivers is full. The caller of a refused command retries, and a refused timer waits.
+ * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the transition if
+ * one of its receivers is full. The caller of a refused command retries, and a refused timer waits.
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
-import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
+import { type Receiver, receiverName } from '../../model/entity/messages/message-queues.js'
+import type { SendGate } from '../../model/entity/messages/send-gate.js'
+import { parseTimerName } from '../../model/entity/pending/timers.js'
 import { entityName } from '../../model/entity/rows.js'
-import type { SendGate } from '../../model/entity/send-gate.js'
-import { parseTimerName } from '../../model/entity/timers.js'
 import { type Failure, failure } from '../base/messages.js'
 
 /**
@@ -21,16 +21,16 @@ const TIMER_RETRY_MS = { first: 5_000, each: 50 }
 /** Makes the gates for one entity's handlers, and remembers which of them have been refused. */
 export class Backpressure {
   /**
-   * The handlers that have been refused before. Only before these is the state copied, so that undoing their step needs
-   * no reload. For any other, the copy would most likely be wasted.
+   * The handlers that have been refused before. Only before these is the state copied, so that undoing their transition
+   * needs no reload. For any other, the copy would most likely be wasted.
    */
   readonly #refusedHandlers = new Set<string>()
   readonly #waitingTimers = new Map<string, { readonly receiver: Receiver; readonly retryAtMs: number }>()
 
   /**
    * If the call is itself a message, the limit is raised by `senderBacklogBytes`, which is what its sender has queued
-   * for this entity. A step is then refused only if this entity's backlog is larger than its sender's. That cannot be
-   * true all the way around a cycle, so entities that send to each other cannot deadlock.
+   * for this entity. A transition is then refused only if this entity's backlog is larger than its sender's. That
+   * cannot be true all the way around a cycle, so entities that send to each other cannot deadlock.
    */
   gateForCall(machine: EntityMachine, { name }: Call, senderBacklogBytes = 0): SendGate | undefined {
     return this.#gate(machine, `command ${name}`, senderBacklogBytes)

@@ -1,7 +1,7 @@
-import { isChange } from '../../model/entity/commit.js'
-import type { Step } from '../../model/entity/machine.js'
+import { isChange } from '../../model/entity/log/commit.js'
+import type { Transition } from '../../model/entity/machine.js'
 import type { RowWrite } from '../../model/entity/rows.js'
-import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard-summary.js'
+import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard/shard-summary.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Fence } from './fence.js'
 
@@ -32,11 +32,11 @@ interface CommitBatcherEvents {
 }
 
 /**
- * Writes the *steps* (state transitions) of a shard's entities to the store with group commit: one batch is in flight
- * while new steps collect in the next.
+ * Writes the transitions of a shard's entities to the store with group commit: one batch is in flight while new
+ * transitions collect in the next.
  *
  * It also acts as an output gate, as in Cloudflare's Durable Objects: any reply, message or update that could reveal an
- * uncommitted step is held back with `afterCommit`.
+ * uncommitted transition is held back with `afterCommit`.
  */
 export class CommitBatcher {
   readonly #ports: AppPorts
@@ -64,7 +64,7 @@ export class CommitBatcher {
     return (this.#inFlight ?? this.#queued[0])?.createdMs ?? Number.POSITIVE_INFINITY
   }
 
-  addStep({ rows, commit, listingChange }: Step): void {
+  addTransition({ rows, commit, listingChange }: Transition): void {
     const stats = this.add(rows, listingChange)
     stats.lastCommitAt = Math.max(stats.lastCommitAt, commit.timeMs)
     if (isChange(commit)) stats.changes++
@@ -138,7 +138,7 @@ export class CommitBatcher {
     return batch
   }
 
-  /** Defers the send, so that callers that just got their replies can add their next steps to the batch. */
+  /** Defers the send, so that callers that just got their replies can add their next transitions to the batch. */
   #sendSoon(): void {
     this.#ports.clock.defer(() => void this.#send().catch(this.#events.onError))
   }

@@ -1,6 +1,6 @@
 import { TokenBucket } from '../../../common/base/token-bucket.js'
-import type { Outcome } from '../../model/entity/outcome.js'
-import { type ClientScope, limitMessage, type Visitor } from '../../model/entity/visitor.js'
+import type { Outcome } from '../../model/entity/calls/outcome.js'
+import { type ClientScope, limitMessage, type Visitor } from '../../model/entity/calls/visitor.js'
 import type { AppPorts } from '../base/ports.js'
 
 /**

@@ -1,10 +1,7 @@
-/**
- * The hooks through which a built-in type, such as a workflow, extends the owner of its shards. A *step* here is one
- * state transition of an entity, and not a workflow's step.
- */
+/** The hooks through which a built-in type, such as a workflow, extends the owner of its shards. */
 
-import type { Call, EntityMachine, Step } from '../../model/entity/machine.js'
-import type { Outcome } from '../../model/entity/outcome.js'
+import type { Outcome } from '../../model/entity/calls/outcome.js'
+import type { Call, EntityMachine, Transition } from '../../model/entity/machine.js'
 import type { PendingMessage } from '../../model/entity/rows.js'
 import type { DeleteRunRequest, Failure, HostRequest, Obstacle, Respond, RunRequest } from '../base/messages.js'
 
@@ -28,10 +25,10 @@ export interface ShardDriver<Entity> {
   /** Called every few seconds. */
   sweep?(nowMs: number): void
 
-  /** Called when an entity has been loaded, or has taken a step that is not committed yet. */
-  onChange(entity: Entity, step: Step | 'loaded'): void
-  /** Called with a step that is about to join a batch. It may add rows to the step. */
-  beforeCommit?(entity: Entity, step: Step): void
+  /** Called when an entity has been loaded, or has taken a transition that is not committed yet. */
+  onChange(entity: Entity, transition: Transition | 'loaded'): void
+  /** Called with a transition that is about to join a batch. It may add rows to the transition. */
+  beforeCommit?(entity: Entity, transition: Transition): void
   /** Returns the fields that identify an entity in the warnings that are logged for its events. */
   logFieldsOf?(id: string): Record<string, string>
   /** Whether an unused entity is evicted at the next sweep, instead of after the idle timeout. */
@@ -56,7 +53,7 @@ export interface ShardDriver<Entity> {
   /** Returns the arguments that a retry with the same idempotency key must repeat. By default it is all. */
   essentialArguments?(call: Call, values: readonly unknown[]): readonly unknown[]
 
-  /** Set if the entities limit their own outboxes. `Backpressure` then undoes none of their steps. */
+  /** Set if the entities limit their own outboxes. `Backpressure` then undoes none of their transitions. */
   readonly pacesMessages?: true
   /** Called after each failed attempt to deliver a message. */
   onUndelivered?(entity: Entity, message: PendingMessage, reason: Failure): void

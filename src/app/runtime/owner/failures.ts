@@ -1,6 +1,6 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
-import type { PendingWork } from '../../model/entity/pending-work.js'
-import type { PresenceChange } from '../../model/entity/presence.js'
+import type { PendingWork } from '../../model/entity/pending/pending-work.js'
+import type { PresenceChange } from '../../model/entity/pending/presence.js'
 import {
   type EntityFailure,
   type FailureKind,
@@ -10,8 +10,8 @@ import {
   parseIdIndexKey,
   type WarningKind,
 } from '../../model/entity/rows.js'
-import { WARNED_ENTITIES_MAX } from '../../model/entity/usage.js'
-import { encode } from '../../model/entity/values.js'
+import { WARNED_ENTITIES_MAX } from '../../model/entity/state/usage.js'
+import { encode } from '../../model/entity/values/values.js'
 import { describeFailure, failureLines } from '../../model/workflow/errors/failure.js'
 import type { ShardServices } from './services.js'
 

@@ -1,5 +1,5 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
-import type { Outcome } from '../../model/entity/outcome.js'
+import type { Outcome } from '../../model/entity/calls/outcome.js'
 import type { EntityKey, QuarantinedInput } from '../../model/entity/rows.js'
 import {
   inputOf,
@@ -7,7 +7,7 @@ import {
   type TimeLimit,
   type ViewCall,
   type ViewInvocation,
-} from '../../model/entity/view.js'
+} from '../../model/entity/views/view.js'
 import type { Invocation } from '../base/ports.js'
 import { logHandlerError } from './log-messages.js'
 import { quarantineError } from './quarantine.js'

@@ -12,10 +12,10 @@
 
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { needsExpiryTimer } from '../../model/entity/expiry.js'
-import { messageOf } from '../../model/entity/outcome.js'
-import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/retention.js'
+import { needsExpiryTimer } from '../../model/entity/lifecycle/expiry.js'
+import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/log/retention.js'
 import {
   type EntityKey,
   keys,
@@ -102,7 +102,7 @@ export function needsExpiryBackfill(
 async function backfillExpiry(shard: CleanedShard): Promise<void> {
   for await (const activation of allEntities(shard)) {
     const { machine } = activation
-    if (machine !== null && needsExpiryTimer(machine, shard.nowMs())) activation.step(() => {})
+    if (machine !== null && needsExpiryTimer(machine, shard.nowMs())) activation.transition(() => {})
   }
   if (shard.phase !== 'owned') return
   shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs

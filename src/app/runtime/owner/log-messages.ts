@@ -1,7 +1,7 @@
 /** The lines that an owner logs about its entities. */
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
-import type { Step } from '../../model/entity/machine.js'
+import type { Transition } from '../../model/entity/machine.js'
 import type { DeadLetterMessage, EntityKey } from '../../model/entity/rows.js'
 import type { ShardServices } from './services.js'
 
@@ -12,12 +12,12 @@ export function logHandlerError(logger: Logger, error: HoldfastError): void {
   logger.log('error', error.message, { error: cause })
 }
 
-/** Logs the warnings that a built-in type has for the events of a committed step. */
+/** Logs the warnings that a built-in type has for the events of a committed transition. */
 export function logWarnings(
   { definition, host }: ShardServices,
-  { id, step, fields = {} }: { id: string; step: Step; fields?: Record<string, string> | undefined },
+  { id, transition, fields = {} }: { id: string; transition: Transition; fields?: Record<string, string> | undefined },
 ): void {
-  for (const [event, data] of step.commit.events ?? []) {
+  for (const [event, data] of transition.commit.events ?? []) {
     const warning = definition.warningOf?.(event, data, id)
     if (warning !== undefined) host.ports.logger.log('warn', warning, fields)
   }

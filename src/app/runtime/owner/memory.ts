@@ -1,8 +1,7 @@
 /**
  * Decides which entities stay in a host's memory, and in which form.
  *
- * An activation's state is either *unpacked* (objects, ready for use) or *packed* (encoded, and much smaller). A *tick*
- * here is one turn of the event loop. An entity is *dormant* if its type knows that it will not be needed soon.
+ * An entity is *dormant* if its type knows that it will not be needed soon.
  */
 
 import { expectOptions } from '../../../common/base/arguments.js'
@@ -15,7 +14,10 @@ import { FeedBudget } from './watch/feed-budget.js'
 /** Eviction sorts all entities. To make it rare, it runs after a short delay and evicts to below the limit. */
 const EVICTION_TARGET_RATIO = 0.95
 const EVICT_AFTER_MS = 50
-/** An entity that is used in more ticks than this between two sweeps is hot, and stays unpacked despite the budget. */
+/**
+ * An entity that is used in more iterations of the event loop than this between two sweeps is hot, and stays unpacked
+ * despite the budget.
+ */
 const USES_MAX = 4
 /**
  * A sweep packs idle states to free budget for others. Packing takes time, so it frees only this share of the budget.
@@ -71,8 +73,8 @@ export class MemoryManager {
   }
 
   /**
-   * Called when a state is used. If there is no budget for it, the state is packed again after this tick, while its
-   * objects are still young and cheap to garbage collect.
+   * Called when a state is used. If there is no budget for it, the state is packed again after this iteration of the
+   * event loop, while its objects are still young and cheap to garbage collect.
    */
   onUnpacked(activation: Activation): void {
     if (this.#justUnpacked.size === 0) this.#ports.clock.defer(() => this.#keepOrPack())

@@ -1,22 +1,21 @@
 /**
- * An entity's *outbox* holds the messages that it has sent, and that are still pending. This file delivers them, with
- * retries. Once a receiver has answered, the message is *settled*: the sender removes it from the outbox in a *step*,
- * which is a state transition of the entity. If the receiver rejected it, that step also runs `onRejected`.
+ * Delivers the messages in an entity's outbox, with retries. Once a receiver has answered, a transition of the sender
+ * settles the message. If the receiver rejected it, that transition also runs `onRejected`.
  */
 
 import { backoffMs } from '../../../common/base/backoff.js'
+import { messageOf, type Outcome } from '../../model/entity/calls/outcome.js'
 import type { Call } from '../../model/entity/machine.js'
-import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/message-queues.js'
-import { messageOf, type Outcome } from '../../model/entity/outcome.js'
-import type { PendingWork } from '../../model/entity/pending-work.js'
+import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/messages/message-queues.js'
+import type { PendingWork } from '../../model/entity/pending/pending-work.js'
 import { entityName, type PendingMessage } from '../../model/entity/rows.js'
-import { decode, encode } from '../../model/entity/values.js'
+import { decode, encode } from '../../model/entity/values/values.js'
 import { callBytes, type Failure, type HostReply } from '../base/messages.js'
 import { withTraceparent } from '../base/tracing.js'
 import { Backpressure } from './backpressure.js'
 import type { ShardDriver } from './driver.js'
 import type { ShardServices } from './services.js'
-import type { SteppingEntity } from './step-runner.js'
+import type { TransitioningEntity } from './transition-runner.js'
 
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 /** With the backoff above, this attempt comes after about ten seconds. */
@@ -29,7 +28,7 @@ const UNHOSTED_PROBES_MAX = 16
 const STALLED_AFTER_MS = 5_000
 
 /** What the outbox uses of its `Activation`. */
-interface MessageSender extends SteppingEntity {
+interface MessageSender extends TransitioningEntity {
   readonly shard: ShardServices & {
     readonly driver: Pick<ShardDriver<unknown>, 'pacesMessages' | 'deliversWhilePaused'> | null
   }
@@ -106,9 +105,9 @@ export class EntityOutbox {
     return this.deliver(machine.pending, shard.nowMs(), (queue) => driver.deliversWhilePaused!(machine, queue))
   }
 
-  /** Takes the step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */
+  /** Takes the transition that records the receiver's outcome. Returns false if the message needs a retry. */
   settle(message: PendingMessage, outcome: Outcome): boolean {
-    const { machine, shard, steps } = this.#sender
+    const { machine, shard, transitions } = this.#sender
     if (machine === null) return false
     if (!machine.pending.messages.has(message.id)) return true
     const earlier = this.#handlerFailures?.get(message.id)
@@ -117,7 +116,7 @@ export class EntityOutbox {
     // Give up on `onRejected` eventually, because the later messages to the same receiver wait for this one.
     const handlerError = machine.limits.exceeds('failuresMax', attempt) ? earlier?.lastError : undefined
     const callsHandler = handlerError === undefined && ('rejected' in outcome || 'failed' in outcome)
-    return steps.attempt(machine, {
+    return transitions.attempt(machine, {
       take: () => machine.settleMessage(message, outcome, shard.nowMs(), handlerError),
       invocation: callsHandler ? { handler: 'the onRejected handler', input: message.id } : undefined,
       onFailure: (error) => {

@@ -64,8 +64,8 @@ export class OwnershipChecker {
   })
 
   /**
-   * Calls `action` once a read started after this call shows that no other claim has taken a step. If the shard has
-   * been claimed by another host, ends the local claim instead.
+   * Calls `action` once a read started after this call shows that no other claim has taken a transition. If the shard
+   * has been claimed by another host, ends the local claim instead.
    */
   confirm(shard: ShardServices, action: () => void): void {
     if (this.#waiting.size === 0) this.#ports.clock.defer(() => void this.#runRound())

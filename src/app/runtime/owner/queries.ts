@@ -1,10 +1,10 @@
 /** Serves the requests that read an entity once. */
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { missingEntityError, requiresEntity } from '../../model/entity/existence.js'
+import { rejectionOutcome } from '../../model/entity/calls/outcome.js'
+import { missingEntityError, requiresEntity } from '../../model/entity/lifecycle/existence.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
-import { rejectionOutcome } from '../../model/entity/outcome.js'
 import { entityName } from '../../model/entity/rows.js'
-import { encode, encodeChecked } from '../../model/entity/values.js'
+import { encode, encodeChecked } from '../../model/entity/values/values.js'
 import { entityExists, readTail, trimmedError } from '../base/log.js'
 import { failureOf, type HostReply, overloaded, type QueryRequest, type Respond } from '../base/messages.js'
 import type { Activation } from './activation.js'

@@ -8,9 +8,8 @@
  * | a shard: a hash partition of one type's entities, written by one host at a time | `Shard` | {@link ShardServices} |
  * | an entity in memory | `Activation` | `ActiveEntity` |
  *
- * A host *claims* a shard by writing its name into the shard's record. Another host can claim the shard at any moment,
- * and this host finds out only when it next reads or writes that record. An entity changes in *steps*, such as one
- * command or timer, which apply to memory first and are committed later. So memory can be both outdated and ahead of the
+ * Another host can claim the shard at any moment, and this host finds out only when it next reads or writes the shard's
+ * record. Transitions apply to memory first and are committed later. So memory can be both outdated and ahead of the
  * store: before revealing it, wait for `confirmOwnership` and for `commits.afterCommit`.
  */
 
@@ -68,7 +67,7 @@ export interface ShardServices {
   readonly commits: CommitBatcher
   /** Whether the app was paused when the claim began. The shard then serves requests, but starts no work by itself. */
   readonly isPaused: boolean
-  /** Only moves forward. Entities take steps only while it is 'owned'; 'releasing' waits for the last batch. */
+  /** Only moves forward. Entities take transitions only while it is 'owned'; 'releasing' waits for the last batch. */
   readonly phase: 'claiming' | 'owned' | 'releasing' | 'ended'
   /** Lets a read that has started in the phase 'claiming' wait for the end of that phase. */
   readonly claimSettled: Promise<void>
@@ -82,7 +81,7 @@ export interface ShardServices {
    * shard was lost, the claim ends and `action` is never called.
    */
   confirmOwnership(action: () => void): void
-  /** Like `confirmOwnership`, but also waits until all steps so far are committed. */
+  /** Like `confirmOwnership`, but also waits until all transitions so far are committed. */
   afterConfirmedCommit(action: () => void): void
   /**
    * Queues a store read, and repeats it after transient errors. Neither callback runs once the shard is no longer owned.

@@ -1,17 +1,14 @@
 /**
  * One shard on the host that owns it.
  *
- * A *step* is one state transition of an entity, and steps are committed in batches.
- *
- * The stored *timer index* says when entities have timers or messages due. It is scanned once per *period*, and its
- * entries become *alarms*, which are timers in memory.
+ * The timer index is scanned once per period, and its entries become *alarms*, which are timers in memory.
  */
 
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { messageOf } from '../../model/entity/outcome.js'
 import { keys, parseTimerKey, type ShardKey } from '../../model/entity/rows.js'
-import { encode } from '../../model/entity/values.js'
+import { encode } from '../../model/entity/values/values.js'
 import type { BackgroundSource } from '../base/host-scheduler.js'
 import { rethrowExpiredScan } from '../base/log.js'
 import {
@@ -77,10 +74,10 @@ export class Shard implements ParentShard {
   readonly indexBuilder: IndexBuilder
   readonly ticker: Ticker = new Ticker(this)
   readonly activations = new Map<string, Activation>()
-  /** Entities take steps only in the phase 'owned'. */
+  /** Entities take transitions only in the phase 'owned'. */
   phase: ParentShard['phase'] = 'claiming'
   claimSettled: Promise<void> = Promise.resolve()
-  /** Entities with a step in the batch that was just committed. */
+  /** Entities with a transition in the batch that was just committed. */
   justCommitted = new Set<Activation>()
   /**
    * The reply callbacks of outstanding requests. This is an array with a free list because the discarded hash tables of
@@ -248,7 +245,7 @@ export class Shard implements ParentShard {
     else this.host.ownership.confirm(this, action)
   }
 
-  /** Like `confirmOwnership`, but also waits until all steps so far are committed. */
+  /** Like `confirmOwnership`, but also waits until all transitions so far are committed. */
   afterConfirmedCommit(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
     else this.confirmOwnership(() => this.commits.afterCommit(action))
@@ -361,7 +358,7 @@ export class Shard implements ParentShard {
     return this.host.router.directory.nowMs()
   }
 
-  /** Gives up the shard gracefully: stops taking steps, waits for the last batch, and ends the claim. */
+  /** Gives up the shard gracefully: stops taking transitions, waits for the last batch, and ends the claim. */
   release(): void {
     if (this.phase === 'releasing' || this.phase === 'ended') return
     this.ticker.stop()
@@ -452,7 +449,7 @@ export class Shard implements ParentShard {
     return this.phase === 'owned' || (this.phase === 'claiming' && this.#hasFencedOthers)
   }
 
-  /** Until the claim is announced, the previous owner still answers queries, so no step may be taken here. */
+  /** Until the claim is announced, the previous owner still answers queries, so no transition may be taken here. */
   #whenOwned(action: () => void): void {
     if (this.phase === 'claiming') this.claimSettled.then(() => this.#whenOwned(action)).catch(this.end)
     else if (this.phase === 'owned') action()

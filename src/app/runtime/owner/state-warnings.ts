@@ -2,7 +2,7 @@ import { findNaN } from '../../model/entity/live/new-fields.js'
 import { LIVE_STATE_BYTES_MAX } from '../../model/entity/live/state.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
-import { describeUsage, isOverHalf, type Usage } from '../../model/entity/usage.js'
+import { describeUsage, isOverHalf, type Usage } from '../../model/entity/state/usage.js'
 import type { FailureIndex } from './failures.js'
 import type { ShardServices } from './services.js'
 
@@ -46,7 +46,7 @@ export class StateWarnings {
     this.#shard = shard
   }
 
-  /** Call it after a load, and after each step. */
+  /** Call it after a load, and after each transition. */
   check({ machine, live }: CheckedEntity): void {
     if (!this.#isCheckable(machine)) return
     if (!machine.exists) {
@@ -61,7 +61,7 @@ export class StateWarnings {
     this.sweep({ machine, live })
   }
 
-  /** Checks what can change without a step: a measurement of the state may be due, and ticks change the live state. */
+  /** Checks what can change without a transition: a measurement of the state may be due, and ticks change the live state. */
   sweep({ machine, live }: CheckedEntity): void {
     if (!this.#isCheckable(machine) || !machine.exists) return
     this.#checkNaN(machine, live)

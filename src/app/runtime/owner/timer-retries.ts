@@ -1,5 +1,5 @@
-import type { PendingWork } from '../../model/entity/pending-work.js'
-import type { Timer } from '../../model/entity/timers.js'
+import type { PendingWork } from '../../model/entity/pending/pending-work.js'
+import type { Timer } from '../../model/entity/pending/timers.js'
 
 interface Retry {
   /** The due time of the timer that failed. A timer that is set again starts without a backoff. */

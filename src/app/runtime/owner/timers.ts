@@ -1,20 +1,20 @@
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
-import type { Receiver } from '../../model/entity/message-queues.js'
-import type { PendingWork } from '../../model/entity/pending-work.js'
-import { parseTimerName, type Timer } from '../../model/entity/timers.js'
+import type { Receiver } from '../../model/entity/messages/message-queues.js'
+import type { PendingWork } from '../../model/entity/pending/pending-work.js'
+import { parseTimerName, type Timer } from '../../model/entity/pending/timers.js'
 import type { Backpressure } from './backpressure.js'
 import type { FailureIndex } from './failures.js'
 import type { ShardServices } from './services.js'
-import { HANDLER_BACKOFF, type SteppingEntity } from './step-runner.js'
 import { TimerRetries } from './timer-retries.js'
+import { HANDLER_BACKOFF, type TransitioningEntity } from './transition-runner.js'
 
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
 const TIMERS_PER_BATCH_MAX = 256
 
 /** What the timers use of their `Activation`. */
-interface EntityWithTimers extends SteppingEntity {
+interface EntityWithTimers extends TransitioningEntity {
   readonly shard: ShardServices & { readonly failures: FailureIndex }
   readonly outbox: { readonly backpressure: Backpressure | null } | null
   markUsed(): void
@@ -25,7 +25,7 @@ export class EntityTimers {
   readonly #entity: EntityWithTimers
   /** Null while no timer is failing. */
   #retries: TimerRetries | null = null
-  /** The revision of the last step in which a timer has fired. */
+  /** The revision of the last transition in which a timer has fired. */
   #lastRevision = 0
 
   constructor(entity: EntityWithTimers) {
@@ -70,7 +70,7 @@ export class EntityTimers {
   #fire(machine: EntityMachine, timer: Timer, nowMs: number): boolean {
     const { name } = timer
     const backpressure = this.#entity.outbox?.backpressure
-    return this.#entity.steps.attempt(machine, {
+    return this.#entity.transitions.attempt(machine, {
       take: () => machine.fireTimer(name, nowMs),
       invocation: { handler: `the timer ${parseTimerName(name).handler}`, input: name, isScheduled: true },
       onFailure: (error) => this.#postpone(timer, error, nowMs),

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
-import { messageOf } from '../../model/entity/outcome.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { Envelope } from '../base/messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { type ReceivedEnvelope, toReceivedEnvelope } from './frame-validation.js'

@@ -7,8 +7,8 @@ import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.j
 import type { AppPorts } from '../base/ports.js'
 import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
+import type { AppIncarnation } from './app-incarnation.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
-import type { Incarnation } from './incarnation.js'
 import { PauseFollower } from './pause-follower.js'
 import { hostsOfCluster, type Registry, readRegistry, registryChange } from './registry.js'
 
@@ -51,7 +51,7 @@ export class Directory {
   /**
    * Identifies the app as it existed when this host started, as opposed to a later app of that name. Null for a caller.
    */
-  incarnation: Incarnation | null = null
+  incarnation: AppIncarnation | null = null
   /** The hosts that are alive. */
   hosts: Registry['hosts'] = new Map()
   /**

@@ -24,7 +24,7 @@ import { INPUT_BYTES_MAX } from '../../model/entity/live/inputs.js'
 import {
   type Envelope,
   type HostRequest,
-  type Job,
+  type JobSpec,
   LIST_CURSOR_LENGTH_MAX,
   requestBytes,
   VIEW_CURSORS_MAX,
@@ -185,7 +185,7 @@ const isJob = objectOf({
   traceparent: isTraceparent,
   progress: anyOf(exactly(undefined), isBytes),
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
-} satisfies Record<keyof Job, Validator>)
+} satisfies Record<keyof JobSpec, Validator>)
 
 const isWorkerRequest = byOp({
   slots: { task: isText, count: isCount },

@@ -1,6 +1,6 @@
 import { formatArgument } from '../../../common/base/arguments.js'
+import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { messageOf } from '../../model/entity/outcome.js'
 import { type HeartbeatRow, hash, shardNumber } from '../../model/entity/rows.js'
 import {
   type Failure,

@@ -10,12 +10,12 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { expectName } from '../../model/entity/definition.js'
-import { isEqualValue } from '../../model/entity/equality.js'
-import { hostLabel } from '../../model/entity/host-name.js'
 import { type HostRow, keys, type RowKey } from '../../model/entity/rows.js'
+import { hostLabel } from '../../model/entity/shard/host-name.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
+import type { IncarnationRow } from '../routing/app-incarnation.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../routing/failure-detector.js'
-import type { IncarnationRow } from '../routing/incarnation.js'
 
 const PAGE_ROWS = 400
 const PASSES_MAX = 10

@@ -1,10 +1,10 @@
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { StoredCommit } from '../../model/entity/commit.js'
-import type { LogTail } from '../../model/entity/log-tail.js'
+import type { StoredCommit } from '../../model/entity/log/commit.js'
+import type { LogTail } from '../../model/entity/log/log-tail.js'
 import { type EntityKey, entityName } from '../../model/entity/rows.js'
-import { decode } from '../../model/entity/values.js'
+import { decode } from '../../model/entity/values/values.js'
 import { entityExists, readTail, rowsNewestFirst, trimmedError } from '../base/log.js'
 
 const USE_BACKUP = 'bring it back with `holdfast backup restore-data --entities`'

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import { appLimits } from '../../model/entity/limits.js'
-import { encodeChecked } from '../../model/entity/values.js'
+import { encodeChecked } from '../../model/entity/values/values.js'
 
 const CHUNK_BYTES_MAX = 64 * 1024
 const ATTEMPT_BYTES_MAX = 16 * 1024 * 1024

@@ -1,8 +1,8 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
-import { decode, encodeStrictly } from '../../model/entity/values.js'
-import type { Progress } from '../../model/workflow/state/node.js'
+import { decode, encodeStrictly } from '../../model/entity/values/values.js'
 import { sizeOf } from '../../model/workflow/state/sizes.js'
+import type { Progress } from '../../model/workflow/state/step.js'
 
 const PROGRESS_BYTES_MAX = 1_024
 /** Each checkpoint is a commit of the run, so a task cannot store more than one in this time. */

@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { encode } from '../../model/entity/values.js'
+import { encode } from '../../model/entity/values/values.js'
 import type { JobReport } from '../../model/workflow/jobs/jobs.js'
 import type { ChunkBatch } from '../../model/workflow/rows/output-rows.js'
 import type { EntityAddress, HostReply, Respond, RunRequest } from '../base/messages.js'

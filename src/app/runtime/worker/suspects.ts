@@ -1,9 +1,9 @@
-import type { WorkerJob } from './execution.js'
+import type { WorkerJob } from './task-job.js'
 
 interface SuspectsDeps {
   /** Starts a job after recording that it runs alone, so that a crash counts against it. */
-  startAlone(execution: WorkerJob): void
-  start(execution: WorkerJob): void
+  startAlone(job: WorkerJob): void
+  start(job: WorkerJob): void
 }
 
 /**
@@ -26,14 +26,14 @@ export class Suspects {
     this.#deps = deps
   }
 
-  add(execution: WorkerJob): void {
-    this.waiting.add(execution)
+  add(job: WorkerJob): void {
+    this.waiting.add(job)
     this.#startSome()
   }
 
-  remove(execution: WorkerJob): void {
-    const wasRunning = this.#running.delete(execution)
-    if (!wasRunning && !this.waiting.delete(execution)) return
+  remove(job: WorkerJob): void {
+    const wasRunning = this.#running.delete(job)
+    if (!wasRunning && !this.waiting.delete(job)) return
     if (wasRunning) this.#runningMax++
     if (this.#running.size === 0) this.#isRunningAlone = false
     if (this.#running.size + this.waiting.size === 0) this.#runningMax = 1
@@ -41,14 +41,14 @@ export class Suspects {
   }
 
   #startSome(): void {
-    for (const execution of this.waiting) {
-      const mustRunAlone = this.#runningMax === 1 || !execution.job.mayJoinSuspects
+    for (const job of this.waiting) {
+      const mustRunAlone = this.#runningMax === 1 || !job.spec.mayJoinSuspects
       if (this.#isRunningAlone || this.#running.size >= (mustRunAlone ? 1 : this.#runningMax)) return
-      this.waiting.delete(execution)
-      this.#running.add(execution)
+      this.waiting.delete(job)
+      this.#running.add(job)
       this.#isRunningAlone = mustRunAlone
-      if (mustRunAlone) this.#deps.startAlone(execution)
-      else this.#deps.start(execution)
+      if (mustRunAlone) this.#deps.startAlone(job)
+      else this.#deps.start(job)
     }
   }
 }

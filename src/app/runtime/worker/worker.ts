@@ -9,7 +9,7 @@ import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'
 import type { HeartbeatRow } from '../../model/entity/rows.js'
-import { decode, encode } from '../../model/entity/values.js'
+import { decode, encode } from '../../model/entity/values/values.js'
 import { concurrencyOf, type TaskDefinition } from '../../model/workflow/api/task.js'
 import type { JobOutcome } from '../../model/workflow/jobs/jobs.js'
 import { parseMessage, parseOutcomeOf, type SentMessage } from '../../model/workflow/state/parsing.js'
@@ -18,7 +18,7 @@ import {
   DONE,
   failureOf,
   type HostReply,
-  type Job,
+  type JobSpec,
   jobNameBytes,
   overloaded,
   type Respond,
@@ -28,12 +28,12 @@ import {
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { RunValues } from '../storage/values/run-values.js'
-import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import { ExecutionCache } from './functions/execution-cache.js'
 import { type FunctionHost, FunctionJob } from './functions/function-job.js'
 import { replayForOwner } from './functions/replay-request.js'
 import type { OutputChannel } from './output-sender.js'
 import { Suspects } from './suspects.js'
+import { jobReportOf, TaskJob, type WorkerJob } from './task-job.js'
 import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
@@ -68,11 +68,11 @@ export class Worker implements FunctionHost {
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
   readonly #slots = new Map<string, TaskSlots>()
   readonly #jobs = new Map<string, WorkerJob>()
-  /** Executions whose handler is still running although their job has been dropped. */
+  /** Dropped jobs whose handler is still running. */
   readonly orphans = new Set<WorkerJob>()
   readonly #suspects = new Suspects({
-    startAlone: (execution) => this.#announceSuspect(execution),
-    start: (execution) => this.#startSoon(execution),
+    startAlone: (job) => this.#announceSuspect(job),
+    start: (job) => this.#startSoon(job),
   })
   /** The reports that no owner has acknowledged yet. */
   readonly #reports = { count: 0, bytes: 0 }
@@ -173,33 +173,33 @@ export class Worker implements FunctionHost {
    */
   async close(graceMs: number): Promise<void> {
     this.#phase = 'draining'
-    for (const execution of [...this.#suspects.waiting]) execution.interrupt()
+    for (const job of [...this.#suspects.waiting]) job.interrupt()
     await this.#waitUntilIdle(graceMs)
-    for (const execution of this.#jobs.values()) execution.interrupt()
+    for (const job of this.#jobs.values()) job.interrupt()
     await this.#waitUntilIdle(LAST_REPORTS_MS)
     this.#phase = 'closed'
-    for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
-    for (const execution of this.orphans) execution.stop()
+    for (const job of this.#jobs.values()) this.#abort(job, 'the host is shutting down')
+    for (const job of this.orphans) job.stop()
   }
 
   /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
-  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+  report(job: WorkerJob, outcome: JobOutcome, durationMs: number): void {
     const { logger, metrics } = this.ports
-    const { type, id, task } = execution.job
+    const { type, id, task } = job.spec
     // These kinds of report only inform the run. The job goes on, or in the case of 'late' has already been given up.
     const endsJob = !['started', 'suspected', 'progressed', 'overdue', 'late'].includes(outcome.type)
     // A handler that never ends must not keep the other suspects from running.
-    if (outcome.type === 'overdue') this.#suspects.remove(execution)
+    if (outcome.type === 'overdue') this.#suspects.remove(job)
     if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
     if (outcome.type === 'late' && this.#phase === 'closed')
       logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)
-    this.sendReport(execution.job, encode(jobReportOf(this.name, execution, outcome, durationMs)), () => {
-      if (outcome.type === 'suspected') this.#startSoon(execution)
-      else if (endsJob) this.drop(execution)
+    this.sendReport(job.spec, encode(jobReportOf(this.name, job, outcome, durationMs)), () => {
+      if (outcome.type === 'suspected') this.#startSoon(job)
+      else if (endsJob) this.drop(job)
     })
   }
 
-  sendReport({ type, id }: Job, args: Uint8Array, respond: Respond): void {
+  sendReport({ type, id }: JobSpec, args: Uint8Array, respond: Respond): void {
     const { clock, random } = this.ports
     const send = (retries: number) => {
       if (this.#phase === 'closed') return
@@ -227,9 +227,9 @@ export class Worker implements FunctionHost {
     return this.#serials
   }
 
-  onStopped(execution: WorkerJob): void {
-    this.orphans.delete(execution)
-    this.#slots.get(execution.job.task)!.release()
+  onStopped(job: WorkerJob): void {
+    this.orphans.delete(job)
+    this.#slots.get(job.spec.task)!.release()
   }
 
   async #waitUntilIdle(timeoutMs: number): Promise<void> {
@@ -256,11 +256,11 @@ export class Worker implements FunctionHost {
     return !this.isDraining && this.ports.assignment?.hasLease() !== false
   }
 
-  async #replay(job: Job): Promise<HostReply> {
-    await this.ports.scheduler.backgroundTurn('replays', job.type)
-    const task = this.#tasks.get(job.task)
-    const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, job) : null
-    if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${job.task} now`)
+  async #replay(spec: JobSpec): Promise<HostReply> {
+    await this.ports.scheduler.backgroundTurn('replays', spec.type)
+    const task = this.#tasks.get(spec.task)
+    const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, spec) : null
+    if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${spec.task} now`)
     return { type: 'outcomes', outcomes: [encode(result)] }
   }
 
@@ -277,15 +277,15 @@ export class Worker implements FunctionHost {
     return { type: 'outcomes', outcomes: await Promise.all(outcomes) }
   }
 
-  #maybeAccept(owner: object, job: Job): boolean {
-    if (!this.#takesJobs() || !this.#slots.get(job.task)!.maybeTake(owner)) return false
+  #maybeAccept(owner: object, spec: JobSpec): boolean {
+    if (!this.#takesJobs() || !this.#slots.get(spec.task)!.maybeTake(owner)) return false
     this.jobsAccepted++
-    const task = this.#tasks.get(job.task)!
+    const task = this.#tasks.get(spec.task)!
     // `isDurable` marks a workflow function, as opposed to a plain task.
-    const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())
-    this.#jobs.set(job.name, execution)
-    if (!job.isSuspect) this.#startSoon(execution)
-    else this.#suspects.add(execution)
+    const job = new (task.isDurable ? FunctionJob : TaskJob)(this, task, spec, this.nextSerial())
+    this.#jobs.set(spec.name, job)
+    if (!spec.isSuspect) this.#startSoon(job)
+    else this.#suspects.add(job)
     return true
   }
 
@@ -293,20 +293,20 @@ export class Worker implements FunctionHost {
    * Reports that a suspect is about to run alone. The job starts only when the run has committed that report (see
    * `report`). Otherwise a crash that also kills the run's owner would leave no trace.
    */
-  #announceSuspect(execution: WorkerJob): void {
+  #announceSuspect(job: WorkerJob): void {
     this.ports.clock.defer(() => {
-      if (!execution.isStopped) this.report(execution, { type: 'suspected' }, 0)
+      if (!job.isStopped) this.report(job, { type: 'suspected' }, 0)
     })
   }
 
-  #startSoon(execution: WorkerJob): void {
-    this.#unstarted.push(execution)
+  #startSoon(job: WorkerJob): void {
+    this.#unstarted.push(job)
     if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#scheduleUnstarted())
   }
 
   #scheduleUnstarted(): void {
-    for (const execution of this.#unstarted.splice(0))
-      this.ports.scheduler.background('jobs', execution.job.type, { run: () => void execution.run() })
+    for (const job of this.#unstarted.splice(0))
+      this.ports.scheduler.background('jobs', job.spec.type, { run: () => void job.run() })
   }
 
   /** Lets an owner follow an existing job. The job is woken, since it missed any new work while nobody followed it. */
@@ -324,30 +324,30 @@ export class Worker implements FunctionHost {
     waitingOwners.set(owner, respond)
   }
 
-  #abort(execution: WorkerJob | undefined, reason: string): void {
-    if (execution === undefined) return
-    this.drop(execution)
-    execution.abort(reason)
+  #abort(job: WorkerJob | undefined, reason: string): void {
+    if (job === undefined) return
+    this.drop(job)
+    job.abort(reason)
   }
 
-  drop(execution: WorkerJob): void {
-    if (this.#jobs.get(execution.job.name) !== execution) return
-    this.#jobs.delete(execution.job.name)
-    if (!execution.isStopped) this.orphans.add(execution)
-    this.#suspects.remove(execution)
-    for (const respond of execution.waitingOwners.values()) respond(DONE)
+  drop(job: WorkerJob): void {
+    if (this.#jobs.get(job.spec.name) !== job) return
+    this.#jobs.delete(job.spec.name)
+    if (!job.isStopped) this.orphans.add(job)
+    this.#suspects.remove(job)
+    for (const respond of job.waitingOwners.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }
 
   /** Lists as many of a shard's jobs as fit into one message. The owner dispatches any omitted job again. */
-  #list({ type, shard }: Pick<Job, 'type' | 'shard'>): Pick<Job, 'id' | 'name'>[] {
+  #list({ type, shard }: Pick<JobSpec, 'type' | 'shard'>): Pick<JobSpec, 'id' | 'name'>[] {
     const jobs = []
     let bytes = 0
-    for (const { job } of this.#jobs.values()) {
-      if (job.type !== type || job.shard !== shard) continue
+    for (const { spec } of this.#jobs.values()) {
+      if (spec.type !== type || spec.shard !== shard) continue
       if (this.ports.limits.exceeds('messageBytesTarget', bytes)) break
-      jobs.push({ id: job.id, name: job.name })
-      bytes += jobNameBytes(job)
+      jobs.push({ id: spec.id, name: spec.name })
+      bytes += jobNameBytes(spec)
     }
     return jobs
   }

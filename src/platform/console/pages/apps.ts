@@ -1,6 +1,6 @@
 /** The pages of apps. They only read rows, so looking at a sleeping app does not wake it. */
 
-import { RejectedError } from '../../../app/model/entity/outcome.js'
+import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { keys } from '../../../app/model/entity/rows.js'
 import { readSchedules } from '../../../app/runtime/storage/inspect/schedules.js'
 import { deployKeys } from '../../../common/base/app-keys.js'

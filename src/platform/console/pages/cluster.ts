@@ -1,4 +1,4 @@
-import { RejectedError } from '../../../app/model/entity/outcome.js'
+import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
 import { listOfIntactApps } from '../../../app/runtime/base/row-shapes.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'

@@ -1,8 +1,9 @@
 /** The page of one entity. It only reads rows, so it also works without a host, and does not wake a sleeping app. */
-import { type Commit, decodeCommit, needsReducers } from '../../../app/model/entity/commit.js'
-import type { LogTail } from '../../../app/model/entity/log-tail.js'
-import { messageOf, RejectedError } from '../../../app/model/entity/outcome.js'
-import { PendingWork } from '../../../app/model/entity/pending-work.js'
+
+import { messageOf, RejectedError } from '../../../app/model/entity/calls/outcome.js'
+import { type Commit, decodeCommit, needsReducers } from '../../../app/model/entity/log/commit.js'
+import type { LogTail } from '../../../app/model/entity/log/log-tail.js'
+import { PendingWork } from '../../../app/model/entity/pending/pending-work.js'
 import {
   type DeadLetterMessage,
   type EntityFailure,
@@ -11,7 +12,7 @@ import {
   isWarning,
   keys,
 } from '../../../app/model/entity/rows.js'
-import { storedStateOf } from '../../../app/model/entity/stored-state.js'
+import { storedStateOf } from '../../../app/model/entity/state/stored-state.js'
 import {
   entityExists,
   readEntity,

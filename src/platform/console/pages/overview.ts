@@ -1,4 +1,4 @@
-import { messageOf } from '../../../app/model/entity/outcome.js'
+import { messageOf } from '../../../app/model/entity/calls/outcome.js'
 import { keys } from '../../../app/model/entity/rows.js'
 import { orUnchecked, unlessAborted } from '../../../app/runtime/diagnostics/problems.js'
 import type { ClusterStatus } from '../../../client/status.js'

@@ -1,5 +1,5 @@
 /** The table of runs, in which each child is nested under its parent. */
-import { RejectedError } from '../../../app/model/entity/outcome.js'
+import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { type EntityKey, keys, parseLogKey, type ShardKey, shardNumber } from '../../../app/model/entity/rows.js'
 import type { RunGraph } from '../../../app/model/workflow/api/types.js'
 import { CHILD_ID_PREFIX } from '../../../app/model/workflow/graphs/graph.js'

@@ -1,4 +1,4 @@
-import { RejectedError } from '../../../app/model/entity/outcome.js'
+import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { entityName } from '../../../app/model/entity/rows.js'
 import { formatLabels } from '../../../app/model/workflow/api/labels.js'
 import type { Run } from '../../../app/model/workflow/api/run-types.js'

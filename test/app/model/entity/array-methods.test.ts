@@ -4,7 +4,7 @@ import { applyDelta } from '../../../../src/app/model/entity/delta/format.js'
 import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
 import { ReadOnlyAccess } from '../../../../src/app/model/entity/isolation/read-only.js'
 import { StateNode } from '../../../../src/app/model/entity/isolation/state-proxy.js'
-import { decode, encode } from '../../../../src/app/model/entity/values.js'
+import { decode, encode } from '../../../../src/app/model/entity/values/values.js'
 
 const row = (id: number) => ({ id, tags: [id] })
 const stateOf = (length: number) => ({ rows: Array.from({ length }, (_, id) => row(id)) })

@@ -3,7 +3,7 @@ import { entity } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { EntityMachine } from '../../../../src/app/model/entity/machine.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { testEntity } from '../../../../src/testing/index.js'
 
 const Queue = entity(
@@ -33,6 +33,9 @@ it("a commit is not older than its call, even if the owner's clock is behind", (
     null,
     appLimits,
   )
-  const { step } = machine.call({ id: 'call', issuedAt: 2_000, name: 'fill', caller: null, args: encode([]) }, 1_000)
-  expect(step.commit.timeMs).toBe(2_000)
+  const { transition } = machine.call(
+    { id: 'call', issuedAt: 2_000, name: 'fill', caller: null, args: encode([]) },
+    1_000,
+  )
+  expect(transition.commit.timeMs).toBe(2_000)
 })

@@ -5,7 +5,7 @@ import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
 import { FrozenState } from '../../../../src/app/model/entity/isolation/frozen-state.js'
 import { applyEdit } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
-import { cloneValue, decode, encode } from '../../../../src/app/model/entity/values.js'
+import { cloneValue, decode, encode } from '../../../../src/app/model/entity/values/values.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)

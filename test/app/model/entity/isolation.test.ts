@@ -5,7 +5,7 @@ import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { EntityMachine } from '../../../../src/app/model/entity/machine.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { testEntity } from '../../../../src/testing/index.js'
 
 type Dictionary = Record<string, Record<string, unknown>>
@@ -205,7 +205,7 @@ describe('a reducer', () => {
       appLimits,
     )
     const call = { id: '', issuedAt: 0, name: 'reduce', caller: null, args: encode([]) }
-    const writesSnapshot = () => machine.call(call, 0).step.rows.some(({ key }) => key.at(-1) === 'state')
+    const writesSnapshot = () => machine.call(call, 0).transition.rows.some(({ key }) => key.at(-1) === 'state')
     expect(Array.from({ length: 5 }, writesSnapshot)).toEqual([true, false, false, false, false])
   })
 })

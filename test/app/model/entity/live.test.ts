@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { entity, type Immutable, type TickContext } from '../../../../src/app/index.js'
 import { freeze } from '../../../../src/app/model/entity/isolation/freeze.js'
 import { WorkingCopy } from '../../../../src/app/model/entity/live/working-copy.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { testEntity } from '../../../../src/testing/index.js'
 
 const model = {

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import { entity } from '../../../../src/app/index.js'
-import { decodeCommit, toStoredCommit } from '../../../../src/app/model/entity/commit.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
-import type { LogTail } from '../../../../src/app/model/entity/log-tail.js'
+import { decodeCommit, toStoredCommit } from '../../../../src/app/model/entity/log/commit.js'
+import type { LogTail } from '../../../../src/app/model/entity/log/log-tail.js'
 import { EntityMachine } from '../../../../src/app/model/entity/machine.js'
 import { type EntityKey, keys, type Snapshot } from '../../../../src/app/model/entity/rows.js'
-import { decode, encode } from '../../../../src/app/model/entity/values.js'
+import { decode, encode } from '../../../../src/app/model/entity/values/values.js'
 
 const KEY: EntityKey = { shard: { app: 'test', type: 'large', number: 0 }, id: 'a' }
 
@@ -33,9 +33,9 @@ function snapshotsAfter<S extends object>(
   })
   for (let revision = 0; revision < calls; revision++) {
     const machine = new EntityMachine(definition, KEY, revision === 0 ? null : tailAt(revision), appLimits)
-    const { step } = machine.call({ id: '', issuedAt: 0, name: 'change', caller: null, args: encode([]) }, 1)
-    commits.push(encode(toStoredCommit(step.commit)))
-    const snapshot = step.rows.find(({ key }) => String(key) === String(keys.snapshot(KEY, step.revision)))
+    const { transition } = machine.call({ id: '', issuedAt: 0, name: 'change', caller: null, args: encode([]) }, 1)
+    commits.push(encode(toStoredCommit(transition.commit)))
+    const snapshot = transition.rows.find(({ key }) => String(key) === String(keys.snapshot(KEY, transition.revision)))
     if (snapshot === undefined) continue
     snapshots.push(snapshot.value!)
     commits = []

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { findDifference } from '../../../../src/app/model/entity/equality.js'
 import { applyEdit, reuseEqualParts } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
+import { findDifference } from '../../../../src/app/model/entity/values/equality.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 
 /** Unlike `toStrictEqual`, this form also shows the order of properties, entries and members. */

@@ -1,17 +1,17 @@
 import { expect, it } from 'vitest'
 import {
-  type Cause,
+  type CommitCause,
   fromStoredCommit,
   type StoredCommit,
   toStoredCommit,
-} from '../../../../src/app/model/entity/commit.js'
+} from '../../../../src/app/model/entity/log/commit.js'
 
 const call = { id: 'c1', name: 'add', caller: null }
 const source = { revision: 3, timeMs: 1 }
 const erased = { calls: [7], afterMs: 0, version: 9 }
 
 /** Existing logs have these fields, so they must never change. */
-const CAUSES: [cause: Cause, fields: Partial<StoredCommit>][] = [
+const CAUSES: [cause: CommitCause, fields: Partial<StoredCommit>][] = [
   [{ kind: 'call', call }, { call }],
   [{ kind: 'timer', name: 'hold:42' }, { fired: 'hold:42' }],
   [{ kind: 'tick' }, { ticked: true }],

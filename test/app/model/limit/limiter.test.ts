@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { graph, limit, type Priority, task } from '../../../../src/app/index.js'
+import type { Outcome } from '../../../../src/app/model/entity/calls/outcome.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
-import { EntityMachine, type Step } from '../../../../src/app/model/entity/machine.js'
-import type { Outcome } from '../../../../src/app/model/entity/outcome.js'
+import { EntityMachine, type Transition } from '../../../../src/app/model/entity/machine.js'
 import type { RowWrite } from '../../../../src/app/model/entity/rows.js'
-import { decode, encode } from '../../../../src/app/model/entity/values.js'
+import { decode, encode } from '../../../../src/app/model/entity/values/values.js'
 import { type LimiterContext, limiterDefinition, refill, withEffects } from '../../../../src/app/model/limit/limiter.js'
-import { type AcquireReply, LIMITER, type Position } from '../../../../src/app/model/limit/protocol.js'
+import { type AcquireReply, LIMITER, type QueuePosition } from '../../../../src/app/model/limit/protocol.js'
 import { comparePositions, isWaiterRow, type Waiter } from '../../../../src/app/model/limit/queue.js'
 import type { LimiterState } from '../../../../src/app/model/limit/state.js'
 
@@ -47,12 +47,12 @@ class TestLimiter {
 
   call(name: string, ...args: unknown[]): unknown {
     const call = { id: `${this.machine.revision}`, issuedAt: NOW_MS, name, caller: 'job/a', args: encode(args) }
-    const { step, outcome } = this.machine.call(call, NOW_MS)
-    this.#apply(step)
+    const { transition, outcome } = this.machine.call(call, NOW_MS)
+    this.#apply(transition)
     return decode<{ reply: unknown }>(outcome).reply
   }
 
-  /** Starts to read the rows, or completes a read. Other steps can come in between. */
+  /** Starts to read the rows, or completes a read. Other transitions can come in between. */
   advanceRefill(): void {
     const read = this.#read
     const count = limits.inlineWaitersMax + 1
@@ -65,14 +65,14 @@ class TestLimiter {
     const page = { waiters: read.waiters, next: read.waiters[count - 1]?.position ?? null }
     const handler = (ctx: LimiterContext) =>
       withEffects(ctx, this.#definition, limits, () => refill(ctx, page, read.changes, limits))
-    this.#apply(this.machine.step(handler as never, NOW_MS))
+    this.#apply(this.machine.transition(handler as never, NOW_MS))
   }
 
   settleGrant(outcome: Outcome): void {
     this.machine.settleMessage([...this.machine.pending.messages.values()][0]!, outcome, NOW_MS)
   }
 
-  #apply({ rows }: Step): void {
+  #apply({ rows }: Transition): void {
     this.#read?.changes.push(...rows)
     for (const { dedupKey, value } of rows.filter(isWaiterRow)) {
       if (value === null) this.#rows.delete(dedupKey!)
@@ -93,7 +93,8 @@ describe('a limiter', () => {
     const property = fc.property(fc.array(operation, { maxLength: 60, size: 'max' }), (operations) => {
       const limiter = new TestLimiter()
       const expected: Waiter[] = []
-      const release = (name: string, position?: Position) => limiter.call('release', name.split('#')[1], { position })
+      const release = (name: string, position?: QueuePosition) =>
+        limiter.call('release', name.split('#')[1], { position })
       for (const [at, step] of operations.entries()) {
         const [holder] = limiter.holders
         if (step === 'refill') limiter.advanceRefill()
@@ -138,7 +139,7 @@ describe('a limiter', () => {
 describe('a run', () => {
   const work = task('work', { limit: limit('one', { concurrency: 1 }) }, () => {})
   const job = definitionOf(graph('job', (w) => w.run(work)))
-  const position: Position = [3, 1, 0, 0]
+  const position: QueuePosition = [3, 1, 0, 0]
 
   /** Starts a run, which requests a permit, and terminates it before the response if `isTerminated`. */
   function pendingAfter(isTerminated: boolean, ...outcomes: Outcome[]) {

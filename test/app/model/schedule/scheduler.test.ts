@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { fn, type Occurrence, type ScheduleOptions, schedule } from '../../../../src/app/index.js'
+import type { Outcome } from '../../../../src/app/model/entity/calls/outcome.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
-import { EntityMachine, type Step } from '../../../../src/app/model/entity/machine.js'
-import type { Outcome } from '../../../../src/app/model/entity/outcome.js'
-import { decode, encode } from '../../../../src/app/model/entity/values.js'
+import { EntityMachine, type Transition } from '../../../../src/app/model/entity/machine.js'
+import { decode, encode } from '../../../../src/app/model/entity/values/values.js'
 import { SCHEDULER, scheduler } from '../../../../src/app/model/schedule/scheduler.js'
 import type { SchedulerState } from '../../../../src/app/model/schedule/state.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
@@ -43,8 +43,11 @@ class Driver {
   }
 
   call(name: string, args: unknown[] = ['s'], caller = '/'): Outcome {
-    const { step, outcome } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args: encode(args) }, this.nowMs)
-    this.#deliver(step)
+    const { transition, outcome } = this.#machine.call(
+      { id: '', issuedAt: 0, name, caller, args: encode(args) },
+      this.nowMs,
+    )
+    this.#deliver(transition)
     return decode(outcome)
   }
 
@@ -64,7 +67,7 @@ class Driver {
       this.call('childEnded', [{ status: 'completed' }], `job/${this.status.running[0]!.id}`)
   }
 
-  #deliver({ commit }: Step): void {
+  #deliver({ commit }: Transition): void {
     for (const message of commit.sends ?? []) {
       this.starts.push({ id: message.to, atMs: (message.args[0] as Occurrence).scheduledAt })
       this.#deliver(this.#machine.settleMessage(message, this.replies.shift() ?? {}, this.nowMs))

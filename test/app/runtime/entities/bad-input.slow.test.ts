@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, entity } from '../../../../src/app/index.js'
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { fingerprintOf } from '../../../../src/app/runtime/owner/quarantine.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, suspend, upTo } from './fixtures.js'

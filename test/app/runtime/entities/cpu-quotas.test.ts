@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
-import { NO_ARGUMENTS } from '../../../../src/app/model/entity/values.js'
+import { NO_ARGUMENTS } from '../../../../src/app/model/entity/values/values.js'
 import { CpuQuotas, cpuAccountsOf } from '../../../../src/app/runtime/owner/cpu-quotas.js'
 import { CallerGuard } from '../../../../src/app/runtime/routing/caller-guard.js'
 import { realClock } from '../../../../src/client/real-ports.js'

@@ -1,7 +1,7 @@
 import { type App, type Entity, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
-import { decode } from '../../../../src/app/model/entity/values.js'
+import { decode } from '../../../../src/app/model/entity/values/values.js'
 import type { HoldfastError } from '../../../../src/client/index.js'
 import {
   type SimulatedAppOptions,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check, entity } from '../../../../src/app/index.js'
-import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check } from '../../../../src/app/index.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'

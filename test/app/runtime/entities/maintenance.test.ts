@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../../src/client/index.js'
 import { List, listEntity, scenario, upTo } from './fixtures.js'

@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { toErrorResponse } from '../../../../src/app/http/errors.js'
 import { type ConsumerOptions, consumer, entity, RejectedError } from '../../../../src/app/index.js'
-import { setMaskedTexts } from '../../../../src/app/model/entity/masking.js'
+import { setMaskedTexts } from '../../../../src/app/model/entity/calls/masking.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'
 import { testEntity } from '../../../../src/testing/index.js'

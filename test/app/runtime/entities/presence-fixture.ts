@@ -1,5 +1,5 @@
 import { type App, type Context, type EntityModel, entity } from '../../../../src/app/index.js'
-import { PendingWork } from '../../../../src/app/model/entity/pending-work.js'
+import { PendingWork } from '../../../../src/app/model/entity/pending/pending-work.js'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
 import type { Lease } from '../../../../src/app/runtime/caller/leases.js'
 import { leasesOf } from '../../../../src/app/runtime/host/app.js'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { consumer, type EntityModel, entity } from '../../../../src/app/index.js'
-import type { RestoreRules } from '../../../../src/app/model/entity/restore.js'
+import type { RestoreRules } from '../../../../src/app/model/entity/lifecycle/restore.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
 import { errorOf, type Fixture, listEntity, scenario, take } from './fixtures.js'

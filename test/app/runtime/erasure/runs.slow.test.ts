@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fn, limit, workflow } from '../../../../src/app/index.js'
-import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
 import { simulate } from '../../../../src/testing/index.js'

@@ -11,7 +11,7 @@ import {
   task,
 } from '../../../../src/app/index.js'
 import { toMermaid } from '../../../../src/app/model/workflow/graphs/diagram.js'
-import { checkGraph, type NodeSpec } from '../../../../src/app/model/workflow/graphs/graph.js'
+import { checkGraph, type StepSpec } from '../../../../src/app/model/workflow/graphs/graph.js'
 import { toSvg } from '../../../../src/platform/console/drawing.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
@@ -320,13 +320,13 @@ describe('bad input', () => {
     }))
 
   it('rejects a hand-made graph with a cycle or a dangling input', () => {
-    const needing = (source: string, node: number): NodeSpec => ({
+    const needing = (source: string, node: number): StepSpec => ({
       type: 'task',
       target: `${source}@1`,
       inputs: [{ node }],
     })
     const check =
-      (...nodes: NodeSpec[]) =>
+      (...nodes: StepSpec[]) =>
       () =>
         checkGraph({ version: 1, nodes, result: { value: 0 } })
     expect(check(needing('a', 1), needing('b', 0))).toThrow(/a needs b, .* cycle/)

@@ -5,9 +5,9 @@
 import { expect } from 'vitest'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import type { Call } from '../../../../src/app/model/entity/machine.js'
-import { receiptRow } from '../../../../src/app/model/entity/receipts.js'
+import { receiptRow } from '../../../../src/app/model/entity/messages/receipts.js'
 import { type EntityKey, keys, parseLogKey, type RowKey, type RowWrite } from '../../../../src/app/model/entity/rows.js'
-import { decode, encode } from '../../../../src/app/model/entity/values.js'
+import { decode, encode } from '../../../../src/app/model/entity/values/values.js'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../../../../src/app/runtime/base/messages.js'
 import {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { expect, it } from 'vitest'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { isEnvelopeForHost } from '../../../../src/app/runtime/routing/frame-validation.js'
 import { isSafeMsgpack } from '../../../../src/common/base/msgpack.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'

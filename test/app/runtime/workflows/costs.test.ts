@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { graph, limit, NonRetryableError, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { NodeIndex } from '../../../../src/app/model/workflow/state/node-index.js'
+import { StepIndex } from '../../../../src/app/model/workflow/state/step-index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { PRODUCTION, Wallet, withHost } from './fixtures.js'
@@ -14,8 +14,8 @@ const upTo = (length: number) => Array.from({ length }, (_, n) => n)
 /** Counts how often any code looks at the status or the spec of any step. */
 function countReads(): { reads: number } {
   const counter = { reads: 0 }
-  const add = Reflect.get(NodeIndex.prototype, 'add')
-  vi.spyOn(NodeIndex.prototype, 'add').mockImplementation(function (this: NodeIndex, node) {
+  const add = Reflect.get(StepIndex.prototype, 'add')
+  vi.spyOn(StepIndex.prototype, 'add').mockImplementation(function (this: StepIndex, node) {
     for (const field of ['status', 'spec'] as const) {
       let value: unknown = node[field]
       const get = () => {

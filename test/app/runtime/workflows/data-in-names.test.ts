@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { isScopedId } from '../../../../src/app/model/entity/incarnation.js'
+import { isScopedId } from '../../../../src/app/model/entity/lifecycle/incarnation.js'
 import { testEntity } from '../../../../src/testing/index.js'
 import { withHost } from './fixtures.js'
 

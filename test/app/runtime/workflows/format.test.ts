@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check, graph, task, workflow } from '../../../../src/app/index.js'
-import type { StoredCommit } from '../../../../src/app/model/entity/commit.js'
+import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { type EntityTypeRow, keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'

@@ -10,7 +10,7 @@ import {
   type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
-import { setMaskedTexts } from '../../../../src/app/model/entity/masking.js'
+import { setMaskedTexts } from '../../../../src/app/model/entity/calls/masking.js'
 import { describeFailure } from '../../../../src/app/model/workflow/errors/failure.js'
 import { packError, unpackError } from '../../../../src/app/process/subprocess/protocol.js'
 import { expensive } from '../../../support/cases.js'

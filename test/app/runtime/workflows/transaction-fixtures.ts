@@ -2,9 +2,9 @@ import { type Run, type StepFailedError, workflow } from '../../../../src/app/in
 import type { Handler } from '../../../../src/app/model/entity/definition.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { taskDefinitionOf } from '../../../../src/app/model/workflow/api/task.js'
-import type { Job } from '../../../../src/app/runtime/base/messages.js'
-import type { ExecutionHost } from '../../../../src/app/runtime/worker/execution.js'
+import type { JobSpec } from '../../../../src/app/runtime/base/messages.js'
 import { transactionTask } from '../../../../src/app/runtime/worker/functions/transaction-step.js'
+import type { JobHost } from '../../../../src/app/runtime/worker/task-job.js'
 import type { Transaction } from '../../../../src/client/index.js'
 import { keysUnder, type Scenario } from './fixtures.js'
 
@@ -38,13 +38,14 @@ export function describeFailure({ message, mayHaveBeenApplied }: StepFailedError
  */
 export async function zombieOf({ db }: Scenario['cluster'], run: Run<unknown, never>) {
   const { startedAt } = await run.graph()
-  const job = { type: 'job', shard: 0, id: run.id, jobId: { startedAt, node: 1, jobNumber: 1, execution: 0 } } as Job
+  const job = {
+    type: 'job',
+    shard: 0,
+    id: run.id,
+    jobId: { startedAt, node: 1, jobNumber: 1, execution: 0 },
+  } as JobSpec
   return (body: (tx: Transaction) => unknown = transfer): Promise<boolean> => {
-    const { handler } = transactionTask(
-      { app: 'test' } as ExecutionHost,
-      taskDefinitionOf('pay', {}, body as Handler),
-      job,
-    )
+    const { handler } = transactionTask({ app: 'test' } as JobHost, taskDefinitionOf('pay', {}, body as Handler), job)
     const attempt = handler({ db, signal: new AbortController().signal }) as Promise<unknown>
     return attempt.then(
       () => true,

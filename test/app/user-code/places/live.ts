@@ -1,7 +1,7 @@
 /** The code around a live state. Nobody waits for a tick, so its failures appear in the log. */
 import assert from 'node:assert/strict'
 import type { Schema } from '../../../../src/app/index.js'
-import { encode } from '../../../../src/app/model/entity/values.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { viewPollerOf } from '../../../../src/app/runtime/host/app.js'
 import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'

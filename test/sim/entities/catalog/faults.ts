@@ -1,7 +1,7 @@
 /** Faults that are aimed at the commits of index entries. */
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
-import { decode } from '../../../../src/app/model/entity/values.js'
+import { decode } from '../../../../src/app/model/entity/values/values.js'
 import type { Holdfast } from '../../../../src/client/types.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { onPrepared } from '../../../support/prepare-hook.js'

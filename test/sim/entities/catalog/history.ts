@@ -1,6 +1,6 @@
-import type { StoredCommit, StoredEvent } from '../../../../src/app/model/entity/commit.js'
+import type { StoredCommit, StoredEvent } from '../../../../src/app/model/entity/log/commit.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
-import { decode } from '../../../../src/app/model/entity/values.js'
+import { decode } from '../../../../src/app/model/entity/values/values.js'
 import { decodeKey } from '../../../../src/client/data/keys.js'
 import { KEYSPACES, storedKey } from '../../../../src/common/base/keyspace.js'
 import type { SimCluster } from '../../../../src/testing/simulator/cluster.js'

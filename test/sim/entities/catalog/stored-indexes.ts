@@ -7,7 +7,7 @@ import {
 } from '../../../../src/app/model/entity/indexes/catalog.js'
 import { INDEX_TAG, indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { type RowKey, shardNumber } from '../../../../src/app/model/entity/rows.js'
-import { decode } from '../../../../src/app/model/entity/values.js'
+import { decode } from '../../../../src/app/model/entity/values/values.js'
 import { decodeKey } from '../../../../src/client/data/keys.js'
 import { KEYSPACES, storedKey } from '../../../../src/common/base/keyspace.js'
 import { encodeTuple } from '../../../../src/common/base/tuple.js'

@@ -19,7 +19,7 @@ export const UNCHANGED = Symbol('unchanged')
 const SPLICE_LENGTH_MIN = 32
 
 /** How a reducer has used one container of the state. */
-export interface Usage {
+export interface ContainerUsage {
   /**
    * The keys of this map are the container's keys under which the reducer may have changed something, however deep. The
    * builder does not use the map's values. Null if there is no such key.
@@ -32,7 +32,7 @@ export interface Usage {
 /** What is known about a reducer that has returned. */
 export interface ReducerTrace {
   /** Returns undefined for a container that the reducer has not reached. */
-  usageOf(container: object): Usage | undefined
+  usageOf(container: object): ContainerUsage | undefined
   /** Returns a date or bytes as they were before the reducer, which may have changed them in place. */
   originalOf(leaf: Date | Uint8Array): Date | Uint8Array
 }
@@ -77,7 +77,7 @@ export class DeltaBuilder {
     return isComparable ? this.#diffByKeys(before, after) : replacementBy(after)
   }
 
-  #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
+  #changedInPlace(container: object, { usedKeys, undoLog }: ContainerUsage): unknown {
     // The old entries of a cleared map or set are unknown, so it is stored whole. It is not an array, and so needs no
     // `replacementBy`.
     if (undoLog?.wasCleared) return container
@@ -98,7 +98,7 @@ export class DeltaBuilder {
     return editDelta(edits)
   }
 
-  #arrayChangedInPlace(array: readonly unknown[], { usedKeys, undoLog }: Usage): unknown {
+  #arrayChangedInPlace(array: readonly unknown[], { usedKeys, undoLog }: ContainerUsage): unknown {
     const written = [...(undoLog?.originals.keys() ?? [])] as number[]
     written.sort((a, b) => a - b)
     const oldLength = undoLog?.length ?? array.length
@@ -128,7 +128,11 @@ export class DeltaBuilder {
   }
 
   /** Compares an array with its items before a method such as `shift` or `sort` moved them. */
-  #arrayAfterMoves(before: readonly unknown[], array: readonly unknown[], usedKeys: Usage['usedKeys']): unknown {
+  #arrayAfterMoves(
+    before: readonly unknown[],
+    array: readonly unknown[],
+    usedKeys: ContainerUsage['usedKeys'],
+  ): unknown {
     const { length } = array
     const isInPlace = (at: number) => at < before.length && Object.is(before[at], array[at])
     let start = 0

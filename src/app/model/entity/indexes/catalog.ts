@@ -6,7 +6,7 @@
  * The indexes of the previous release are maintained too, so that a rollback finds them complete.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { isEqualValue } from '../equality.js'
+import { isEqualValue } from '../values/equality.js'
 import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
 
 /** Covers all rows of a type's indexes. Raise it if an earlier release would maintain them wrongly. */

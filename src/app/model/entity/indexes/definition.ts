@@ -5,7 +5,7 @@
  */
 import { expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { expectIdentifier, fieldList } from '../../../../common/base/index-keys.js'
-import { isRecord } from '../equality.js'
+import { isRecord } from '../values/equality.js'
 import { isCollection } from './paths.js'
 
 export const DECLARED_INDEXES_MAX = 16

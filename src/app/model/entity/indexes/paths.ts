@@ -1,6 +1,6 @@
 /** Evaluates the paths of an index, such as `bids.user`, in a state. */
 import { invalidArgument } from '../../../../common/base/arguments.js'
-import { isRecord } from '../equality.js'
+import { isRecord } from '../values/equality.js'
 import type { Collection } from './types.js'
 
 const ONE_COLLECTION = 'at most one array, set or map in `on`, and none within a path of `include`'

@@ -11,9 +11,9 @@ import { APP_KEY_TAG, type ScannedKey } from '../../../../common/base/app-keys.j
 import { type BoundedSpan, keyValues } from '../../../../common/base/index-keys.js'
 import { KEYSPACES, storedKey } from '../../../../common/base/keyspace.js'
 import { encodeTuple } from '../../../../common/base/tuple.js'
-import { isEqualValue } from '../equality.js'
 import { type EntityKey, elementsInIndex, keys, NO_VALUE, type RowKey, type RowWrite, type ShardKey } from '../rows.js'
-import { encode } from '../values.js'
+import { isEqualValue } from '../values/equality.js'
+import { encode } from '../values/values.js'
 import type { RegisteredIndex } from './catalog.js'
 import type { Entries } from './entries.js'
 

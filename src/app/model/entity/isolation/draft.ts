@@ -11,7 +11,7 @@ import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../.
 import { isBytes } from '../../../../common/base/bytes.js'
 import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
 import { valueAt } from '../delta/undo-log.js'
-import { cloneValue, encode } from '../values.js'
+import { cloneValue, encode } from '../values/values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'

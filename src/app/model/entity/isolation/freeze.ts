@@ -4,10 +4,10 @@
  * copy before it, so a comparison can skip them by identity.
  */
 import { expectStorablePart, isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
-import { isEqualValue, isRecord } from '../equality.js'
 import { hasSameItems } from '../patch/apply-edit.js'
 import { freezeShallowly } from '../patch/read-only.js'
-import { cloneValue, encodeStrictly } from '../values.js'
+import { isEqualValue, isRecord } from '../values/equality.js'
+import { cloneValue, encodeStrictly } from '../values/values.js'
 import { createObjectTags } from './object-tags.js'
 import { expectUnsharedPart, type Owner } from './shared-objects.js'
 import { isObject, stateError } from './state-proxy.js'

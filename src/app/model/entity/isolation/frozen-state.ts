@@ -1,7 +1,7 @@
 import { copyBytes } from '../../../../client/data/buffers.js'
 import { applyDelta, DeltaTag } from '../delta/format.js'
 import { valueAt } from '../delta/undo-log.js'
-import { decode } from '../values.js'
+import { decode } from '../values/values.js'
 import { protectBuiltIns } from './built-ins.js'
 import { freeze, isWriteError, lend } from './freeze.js'
 import { isObject, stateError } from './state-proxy.js'

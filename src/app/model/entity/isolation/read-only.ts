@@ -1,6 +1,6 @@
 import { copyBytes } from '../../../../client/data/buffers.js'
-import { isEqualValue } from '../equality.js'
-import { cloneValue } from '../values.js'
+import { isEqualValue } from '../values/equality.js'
+import { cloneValue } from '../values/values.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
 /** Whether a part of a state is a date or bytes. These are mutable, but do not work behind a proxy. */

@@ -3,8 +3,8 @@ import { expectOptions, formatArgument, invalidArgument } from '../../../../comm
 import { type Duration, durationMs } from '../../../../common/base/duration.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { expectSchema, type Schema } from '../../../../common/base/schema.js'
-import { schemaMap } from '../schema.js'
-import { type ViewDefinition, viewMap } from '../view.js'
+import { schemaMap } from '../values/schema.js'
+import { type ViewDefinition, viewMap } from '../views/view.js'
 import type { LiveDefinition, LiveHandler } from './types.js'
 
 interface UncheckedOptions {

@@ -5,8 +5,8 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
 import { freeze, lend } from '../isolation/freeze.js'
-import { validate } from '../schema.js'
-import { decode, encodeStrictly } from '../values.js'
+import { validate } from '../values/schema.js'
+import { decode, encodeStrictly } from '../values/values.js'
 
 /** The maximum encoded size of a caller's input. */
 export const INPUT_BYTES_MAX = 1_024

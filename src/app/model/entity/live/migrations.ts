@@ -10,11 +10,11 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { messageOf } from '../calls/outcome.js'
 import type { EntityDefinition } from '../definition.js'
 import { expectUnshared } from '../isolation/shared-objects.js'
 import { isObject, stateError } from '../isolation/state-proxy.js'
-import { messageOf } from '../outcome.js'
-import { cloneValue, expectSynchronous } from '../values.js'
+import { cloneValue, expectSynchronous } from '../values/values.js'
 import type { Checkpoint, LiveOrigin } from './types.js'
 
 /**

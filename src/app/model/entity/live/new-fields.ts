@@ -9,10 +9,11 @@
  *
  * `findNaN` gives a warning for many of the new fields that this misses, since arithmetic on a missing field yields NaN.
  */
-import { isEqualValue, isRecord } from '../equality.js'
-import { kindOf, namesOf } from '../fields.js'
+
 import { isObject, stateError } from '../isolation/state-proxy.js'
-import { cloneValue } from '../values.js'
+import { kindOf, namesOf } from '../state/fields.js'
+import { isEqualValue, isRecord } from '../values/equality.js'
+import { cloneValue } from '../values/values.js'
 
 type Properties = Record<string, unknown>
 

@@ -1,21 +1,20 @@
 /**
- * An entity's *live state*, which the user's `tick` function changes many times a second, as in a game. The ordinary
- * state that events change is called *durable*. A tick may also emit events, and then yields a *step*: a commit with
- * the rows to write.
+ * An entity's *live state*, which the user's `tick` function changes many times a second, as in a game. A tick that
+ * emits events also changes the durable state, in a transition.
  *
  * Two rows are stored. The *checkpoint* is a recent value. The *origin* is the argument and the result of the call of
  * `live.initialState` that created the state. Later code repeats that call, to find out which fields it has added.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { messageOf } from '../calls/outcome.js'
 import { type HandlerContext, runReducer } from '../context.js'
-import { applyBackfills } from '../fields.js'
 import { freeze } from '../isolation/freeze.js'
 import { isObject } from '../isolation/state-proxy.js'
-import type { EntityMachine, Step } from '../machine.js'
-import { messageOf } from '../outcome.js'
+import type { EntityMachine, Transition } from '../machine.js'
 import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
-import { cloneValue, encode, encodeStrictly, expectSynchronous } from '../values.js'
+import { applyBackfills } from '../state/fields.js'
+import { cloneValue, encode, encodeStrictly, expectSynchronous } from '../values/values.js'
 import { migrateCheckpoint, migrateOrigin } from './migrations.js'
 import { addNewFields, findNaN } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
@@ -70,11 +69,11 @@ export class LiveState {
   }
 
   /**
-   * Runs one tick. Returns its step, or null if it has nothing to commit.
+   * Runs one tick. Returns its transition, or null if it has nothing to commit.
    *
    * @throws HoldfastError if the tick fails. The machine may then be stale.
    */
-  tick(machine: EntityMachine, inputs: ReadonlyMap<string, unknown>, nowMs: number): Step | null {
+  tick(machine: EntityMachine, inputs: ReadonlyMap<string, unknown>, nowMs: number): Transition | null {
     const { tick } = machine.definition.live!
     let working = this.#working
     let next = this.value
@@ -90,7 +89,7 @@ export class LiveState {
     }
     // If the tick throws, this stays null, and the next tick starts again from `value`.
     this.#working = null
-    const step = machine.tick(handler, nowMs, this.#owner)
+    const transition = machine.tick(handler, nowMs, this.#owner)
     this.#working = working
     this.#otherVersionCheckpoint = undefined
     this.#uncheckedOrigin = undefined
@@ -98,8 +97,8 @@ export class LiveState {
     this.value = next
     // Write a checkpoint together with the commit. Otherwise a crash could restore an older live state, whose ticks
     // would emit the same events again.
-    if (step !== null && !step.commit.deleted) step.rows.push(...this.checkpoint())
-    return step
+    if (transition !== null && !transition.commit.deleted) transition.rows.push(...this.checkpoint())
+    return transition
   }
 
   /** Returns the row of a checkpoint, which the caller must write, or no row if the state has not changed. */

@@ -1,6 +1,6 @@
 /** The types of an entity's live state. */
 import type { Schema } from '../../../../common/base/schema.js'
-import type { ViewDefinition } from '../view.js'
+import type { ViewDefinition } from '../views/view.js'
 
 /** A function of the live options, with its types erased. */
 export type LiveHandler = (...args: unknown[]) => unknown

@@ -2,12 +2,12 @@
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
+import { messageOf, RejectedError } from '../calls/outcome.js'
 import type { EntityDefinition } from '../definition.js'
 import { protectBuiltIns } from '../isolation/built-ins.js'
 import { freeze, isWriteError, lend } from '../isolation/freeze.js'
-import { messageOf, RejectedError } from '../outcome.js'
 import { type EntityKey, entityName } from '../rows.js'
-import { callView, type ViewCall } from '../view.js'
+import { callView, type ViewCall } from '../views/view.js'
 import { liveViewOf } from './definition.js'
 
 /** One live view of one entity, as one caller sees it. */

@@ -7,7 +7,7 @@ import { DEPTH_MAX, expectStorable, tooDeepError } from '../isolation/freeze.js'
 import { createObjectTags } from '../isolation/object-tags.js'
 import { changedConstantError, expectUnsharedPart, type Owner } from '../isolation/shared-objects.js'
 import { isObject, stateError, targetOf } from '../isolation/state-proxy.js'
-import { cloneValue } from '../values.js'
+import { cloneValue } from '../values/values.js'
 
 type Properties = Record<string, unknown>
 

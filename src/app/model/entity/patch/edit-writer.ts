@@ -8,7 +8,7 @@
  * - `["s", start, deleteCount, inserted, …]` splices a string or bytes.
  */
 import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
-import { isEqualValue } from '../equality.js'
+import { isEqualValue } from '../values/equality.js'
 import { alignUnits } from './align.js'
 import { isSameType } from './apply-edit.js'
 import { sizeOf } from './json-size.js'

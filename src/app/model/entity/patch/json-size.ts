@@ -1,4 +1,4 @@
-import { isRecord } from '../equality.js'
+import { isRecord } from '../values/equality.js'
 
 /** Estimates the size of a value as JSON. It stops counting at `limit`. */
 export function sizeOf(value: unknown, limit: number): number {

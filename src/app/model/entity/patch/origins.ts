@@ -3,7 +3,7 @@
  * to the watchers of a view can then refer to old items instead of repeating them. A poor match makes that change
  * larger, but never wrong. A *run* is a series of items whose origins are consecutive.
  */
-import { isRecord } from '../equality.js'
+import { isRecord } from '../values/equality.js'
 
 /** The origin of a part that is new. No old part is used twice, so a small change can never describe a huge value. */
 export const NEW = -1

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type Handler, migrationMap } from '../../entity/definition.js'
-import { expectSynchronous } from '../../entity/values.js'
+import { expectSynchronous } from '../../entity/values/values.js'
 
 /** How one version of a workflow function takes over what earlier versions pass to `continueAsNew` (decision 0187). */
 export class InputMigrations {

@@ -4,7 +4,7 @@
  */
 
 import { invalidArgument } from '../../../../common/base/arguments.js'
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import type { Labels } from './types.js'
 
 /** Each label has an index entry, whose key holds all labels of the run. */

@@ -2,8 +2,8 @@
 
 import { formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { expectSchema, type Schema } from '../../../../common/base/schema.js'
-import { isRecord } from '../../entity/equality.js'
-import { RejectedError } from '../../entity/outcome.js'
+import { RejectedError } from '../../entity/calls/outcome.js'
+import { isRecord } from '../../entity/values/equality.js'
 import type { AnyUpdates, GraphOptions, UpdateSchemas } from './types.js'
 
 /** The maps are by name. If one is empty, the workflow declares nothing of that kind, and any name is allowed. */

@@ -8,7 +8,7 @@
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { HandlerContext } from '../../entity/context.js'
 import { expectId, INTERNAL_CALLER } from '../../entity/definition.js'
-import { isEqualValue } from '../../entity/equality.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import { expectPriority } from '../../limit/priority.js'
 import { expectLabels } from '../api/labels.js'
 import { dropSuccessor } from '../effects/successor.js'
@@ -18,17 +18,16 @@ import { expectActive, expectOpen, type RunContext, rejection, requireRun } from
 import { resetOf } from '../reducers/output-events.js'
 import { causeSeedOf, isReusableId, runCauseOf } from '../state/causes.js'
 import type { ChildTag, ParentLink } from '../state/child-protocol.js'
-import type { JoinedStart, NodeState, SizedValue } from '../state/node.js'
 import type { ParsedMessage } from '../state/parsing.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from '../state/permit-state.js'
 import {
   actionAt,
   actionsOf,
+  allSteps,
   asKind,
   dependentsOf,
   downstreamOf,
-  isFunctionNode,
-  nodesOf,
+  isMainStep,
   type RunEntityState,
   type RunState,
   sentDataOf,
@@ -48,6 +47,7 @@ import {
   retryWarningOf,
   runsOnWorker,
 } from '../state/status.js'
+import type { JoinedStart, SizedValue, StepState } from '../state/step.js'
 import { unreadSignalsOf } from '../state/unread-signals.js'
 import { compensationChangedBy } from '../steps/compensation.js'
 import { descendantCauseOf, retryableItems, stuckChildren } from '../steps/stuck.js'
@@ -179,20 +179,20 @@ export const commands = {
   /** Sends a signal to a graph, which takes each signal once. Repeating it with an equal value does nothing. */
   signal(ctx: RunContext, { name, atMs }: RunFields<'signal'>, data: GraphSignal): void {
     expectArgument('at', atMs, 'a whole number or undefined')
-    const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
+    const { run, step, baseEvent } = findStep(ctx, name, ['signal'])
     // If the wait has a timeout, a signal without data becomes `true`. A task that takes the signal through
     // `w.optional` gets undefined after the timeout, and could not otherwise tell the two apart.
-    const value = data.isEmpty && node.spec.ms !== undefined ? true : data.value
-    if (holdsValue(node) && node.status !== 'skipped' && isEqualValue(node.value, value)) return
+    const value = data.isEmpty && step.spec.ms !== undefined ? true : data.value
+    if (holdsValue(step) && step.status !== 'skipped' && isEqualValue(step.value, value)) return
     expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
-    if (holdsValue(node))
+    if (holdsValue(step))
       throw rejection(
         'ALREADY_SIGNALED',
         `signal ${name} was already sent with a different value; use override to change it`,
       )
     const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
-    const timeoutAt = node.dueAt ?? TIME_MS_MAX
-    if (node.status === 'skipped' || (dueAt !== null && dueAt > timeoutAt)) {
+    const timeoutAt = step.dueAt ?? TIME_MS_MAX
+    if (step.status === 'skipped' || (dueAt !== null && dueAt > timeoutAt)) {
       throw rejection(
         'EXPIRED',
         `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
@@ -202,26 +202,26 @@ export const commands = {
     const { start, isChecked } = data
     const origin = { sent: [sentDataOf(data)] as const }
     const sent = start === undefined ? {} : { start, origin, ...(isChecked && { isChecked }) }
-    const sized = checkedValue(run, node, value, data.start && sizeOf(`the signal ${name}`, sent))
+    const sized = checkedValue(run, step, value, data.start && sizeOf(`the signal ${name}`, sent))
     ctx.emit('signaled', { ...baseEvent, ...sized, sent, ...(dueAt !== null && { dueAt }) })
   },
 
   /** Replaces the value of a graph's step, for the steps that have yet to use it or have failed with it. */
   override(ctx: RunContext, { step: name, value }: RunFields<'override'>): void {
     expectGraph(ctx, 'overridden')
-    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
+    const { run, step, baseEvent } = findStep(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
-    if (!holdsValue(node))
+    if (!holdsValue(step))
       throw rejection(
         'INVALID_STATE',
-        `${name} is ${node.status} and has no value to override; override one of its inputs, or use signal or complete`,
+        `${name} is ${step.status} and has no value to override; override one of its inputs, or use signal or complete`,
       )
     const dependents = dependentsOf(run, baseEvent.node)
     const running = dependents.find(({ status }) => status === 'running')
     if (running !== undefined)
       throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
-    // A pending node that has a value is a scheduled signal, which nothing has used yet.
-    const isScheduledSignal = node.status === 'pending'
+    // A pending step that has a value is a scheduled signal, which nothing has used yet.
+    const isScheduledSignal = step.status === 'pending'
     const willBeUsed = dependents.some((each) => ['pending', 'waiting'].includes(each.status) || hasFailed(each))
     if (!isScheduledSignal && !willBeUsed) {
       throw rejection(
@@ -229,7 +229,7 @@ export const commands = {
         `overriding ${name} would have no effect: no pending or failed task depends on it`,
       )
     }
-    const map = dependents.find((each) => hasStartedOnItemsOf(each, node))
+    const map = dependents.find((each) => hasStartedOnItemsOf(each, step))
     if (map !== undefined && !(Array.isArray(value) && value.length === childrenOf(map)?.total))
       throw rejection(
         'INVALID_STATE',
@@ -240,13 +240,13 @@ export const commands = {
       const problem = `${compensation.name} would undo something other than what has been done with ${name}`
       throw rejection('INVALID_STATE', `${problem}; keep the values that were used, or cancel the run`)
     }
-    ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
+    ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, step, value) })
   },
 
   /** Sets a restart input. That also reopens a completed run, unless the run is a child. */
   restartFromInput(ctx: RunContext, { step: name, value }: RunFields<'restartFromInput'>): void {
     expectGraph(ctx, 'restarted with a value')
-    const { run, node, baseEvent } = findNode(ctx, name, ['restartInput'])
+    const { run, step, baseEvent } = findStep(ctx, name, ['restartInput'])
     // The parent of a completed child has already used its result.
     if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be restarted")
     const task = dependentsOf(run, baseEvent.node)[0]!
@@ -256,10 +256,10 @@ export const commands = {
         `${task.name} is ${task.status}; only a completed, retrying or stuck task can be restarted`,
       )
     }
-    if (asKind('wait', node).restarts === RESTARTS_MAX)
+    if (asKind('wait', step).restarts === RESTARTS_MAX)
       throw rejection('TOO_MANY_RESTARTS', `${name} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
     for (const each of downstreamOf(run, baseEvent.node)) expectRestartable(each)
-    ctx.emit('restartedFromInput', { ...baseEvent, ...checkedValue(run, node, value) })
+    ctx.emit('restartedFromInput', { ...baseEvent, ...checkedValue(run, step, value) })
   },
 
   /** Retries the named step, or all failed steps. Returns how many were retried, counting each stuck child as one. */
@@ -271,52 +271,52 @@ export const commands = {
       if (run.status === 'failed') expectOpen(ctx, run, 'its steps cannot be retried')
       const count = retrySafeSteps(ctx, run)
       // Tell the caller why nothing is retried.
-      if (count === 0) for (const node of nodesOf(run)) expectNoRepeatedEffect(node)
-      if (count === 0) for (const node of nodesOf(run)) expectNoDecisionBelow(ctx, run, node)
+      if (count === 0) for (const step of allSteps(run)) expectNoRepeatedEffect(step)
+      if (count === 0) for (const step of allSteps(run)) expectNoDecisionBelow(ctx, run, step)
       return count
     }
-    const { node, baseEvent } = findAction(ctx, name)
+    const { step, baseEvent } = findAction(ctx, name)
     // The step's next child cannot start with the versions that the run began with. A retry by name allows newer ones.
-    if (isRefused(node)) {
+    if (isRefused(step)) {
       ctx.emit('unpinned', baseEvent)
       return 1
     }
-    const children = retryStuckChildren(ctx, run, node)
+    const children = retryStuckChildren(ctx, run, step)
     if (children > 0) return children
-    expectNoStuckDescendant(ctx, run, node)
-    if (!hasFailed(node) && !isOverdue(node)) {
+    expectNoStuckDescendant(ctx, run, step)
+    if (!hasFailed(step) && !isOverdue(step)) {
       expectOpen(ctx, run, 'its steps cannot be retried')
-      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
+      throw rejection('INVALID_STATE', `${name} is ${step.status}; only a retrying or stuck task can be retried`)
     }
     // A step whose result was too large to store has had its effect. A task or inline step may still be retried,
     // because it can be fixed and gets the same idempotency key again. A command or child would take effect twice.
-    if (node.isResultLost && node.spec.type !== 'task' && node.spec.type !== 'step')
+    if (step.isResultLost && step.spec.type !== 'task' && step.spec.type !== 'step')
       throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
-    if (force !== true) expectNoRepeatedEffect(node)
+    if (force !== true) expectNoRepeatedEffect(step)
     ctx.emit('retried', baseEvent)
     return 1
   },
 
   /** Gives a step that cannot finish the result that an operator supplies. */
   complete(ctx: RunContext, { step: name, value }: RunFields<'complete'>): void {
-    const { run, node, baseEvent } = findAction(ctx, name)
-    expectNoStuckDescendant(ctx, run, node)
-    if (isFunctionNode(run, node))
+    const { run, step, baseEvent } = findAction(ctx, name)
+    expectNoStuckDescendant(ctx, run, step)
+    if (isMainStep(run, step))
       throw rejection(
         'INVALID_STATE',
         'a function cannot be completed manually; fix its code and retry it, restart it, or cancel it',
       )
-    if (!hasFailed(node) && !isOverdue(node) && !(node.hasNoWorker && node.spec.type === 'task')) {
+    if (!hasFailed(step) && !isOverdue(step) && !(step.hasNoWorker && step.spec.type === 'task')) {
       expectOpen(ctx, run, 'its steps cannot be completed')
       throw rejection(
         'INVALID_STATE',
-        `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
+        `${name} is ${step.status}; only a task that has failed or has no worker can be completed manually`,
       )
     }
-    if (isInDoubt(node))
+    if (isInDoubt(step))
       throw rejection('INVALID_STATE', `the run is finding out whether ${name} has committed; try again in a moment`)
-    const result = checkedValue(run, node, value)
-    if (runsOnWorker(node) && node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
+    const result = checkedValue(run, step, value)
+    if (runsOnWorker(step) && step.writer !== undefined) ctx.emit('outputReset', resetOf(run, step))
     ctx.emit('completed', { ...baseEvent, ...result })
   },
 
@@ -349,22 +349,22 @@ function maybeDropSuccessor(ctx: RunContext, run: RunState): void {
 /** Retries the failed steps and stuck children that need no decision, and returns their number. */
 export function retrySafeSteps(ctx: RunContext, run: RunState): number {
   const failed = actionsOf(run).filter(isSafeToRetry)
-  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: node.number })
+  for (const step of failed) ctx.emit('retried', { at: ctx.nowMs, node: step.number })
   let count = failed.length
-  for (const node of nodesOf(run)) count += retryStuckChildren(ctx, run, node)
+  for (const step of allSteps(run)) count += retryStuckChildren(ctx, run, step)
   return count
 }
 
 /** Whether `step` is a map that has started children for the items in the value of `list`. */
-function hasStartedOnItemsOf(step: NodeState, list: NodeState): boolean {
+function hasStartedOnItemsOf(step: StepState, list: StepState): boolean {
   if (step.kind !== 'children' || step.spec.type !== 'map' || step.children.next === 0) return false
   const [items] = step.spec.inputs
   return items !== undefined && isEdge(items) && items.node === list.number
 }
 
-function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
-  const { length } = retryableItems(run, node)
-  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: node.number, inChildren: true })
+function retryStuckChildren(ctx: RunContext, run: RunState, step: StepState): number {
+  const { length } = retryableItems(run, step)
+  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: step.number, inChildren: true })
   return length
 }
 
@@ -372,20 +372,20 @@ function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): nu
  * Rejects a retry if a descendant of this step is stuck, and a plain retry would not help it. An operator has to decide
  * about the stuck step in that run itself, for example by completing it.
  */
-function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
-  if (stuckChildren(run, node).some(({ repair }) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
+function expectNoDecisionBelow(ctx: RunContext, run: RunState, step: StepState): void {
+  if (stuckChildren(run, step).some(({ repair }) => repair === 'decision')) expectNoStuckDescendant(ctx, run, step)
 }
 
 /**
  * Rejects the repair of a step that only waits for a stuck descendant, and names that descendant. A plain retry is
  * passed down to children, but `complete` is not, because its value is meant for one particular step.
  */
-function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
-  const cause = descendantCauseOf(run, node)
+function expectNoStuckDescendant(ctx: RunContext, run: RunState, step: StepState): void {
+  const cause = descendantCauseOf(run, step)
   if (cause === undefined) return
   const name = `${cause.workflow}/${cause.id}`
   const advice = `repair that run, and ${ctx.id} continues: see holdfast workflow describe '${name}'`
-  throw rejection('INVALID_STATE', `${node.name} waits for ${cause.step ?? 'a step'} of ${name}; ${advice}`)
+  throw rejection('INVALID_STATE', `${step.name} waits for ${cause.step ?? 'a step'} of ${name}; ${advice}`)
 }
 
 function expectGraph(ctx: RunContext, verb: string): void {
@@ -397,34 +397,34 @@ function expectGraph(ctx: RunContext, verb: string): void {
   )
 }
 
-function expectNoRepeatedEffect(node: NodeState): void {
-  const warning = retryWarningOf(node)
+function expectNoRepeatedEffect(step: StepState): void {
+  const warning = retryWarningOf(step)
   if (warning === undefined) return
-  const advice = `complete ${node.name} by hand, or retry it by name with { force: true } or --force`
+  const advice = `complete ${step.name} by hand, or retry it by name with { force: true } or --force`
   throw rejection('INVALID_STATE', `${warning}; ${advice}`)
 }
 
 /** A restart forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
-function expectRestartable(node: NodeState): void {
-  if (node.status === 'running' && node.spec.type !== 'task')
-    throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
-  if (node.startedAt !== undefined && hasCompensation(node))
-    throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
+function expectRestartable(step: StepState): void {
+  if (step.status === 'running' && step.spec.type !== 'task')
+    throw rejection('INVALID_STATE', `${step.name} is running; wait until it has ended, or cancel its child runs`)
+  if (step.startedAt !== undefined && hasCompensation(step))
+    throw rejection('INVALID_STATE', `${step.name} would run twice, but be compensated only once; start a new run`)
 }
 
-/** `extraBytes` is the size of what the node stores along with the value. */
-function checkedValue(run: RunState, node: NodeState, value: unknown, extraBytes = 0): SizedValue {
-  const bytes = sizeOf(`the value of ${node.name}`, value) + extraBytes
-  const sizeError = sizeLimitError(run, node, bytes)
+/** `extraBytes` is the size of what the step stores along with the value. */
+function checkedValue(run: RunState, step: StepState, value: unknown, extraBytes = 0): SizedValue {
+  const bytes = sizeOf(`the value of ${step.name}`, value) + extraBytes
+  const sizeError = sizeLimitError(run, step, bytes)
   if (sizeError !== null) throw sizeError
   return { value, bytes }
 }
 
-function findNode(ctx: RunContext, name: string | undefined, types: readonly NodeState['spec']['type'][]) {
+function findStep(ctx: RunContext, name: string | undefined, types: readonly StepState['spec']['type'][]) {
   const run = requireRun(ctx)
-  const candidates = nodesOf(run).filter(({ spec }) => types.includes(spec.type))
-  const node = candidates.find((each) => each.name === name)
-  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: node.number } }
+  const candidates = allSteps(run).filter(({ spec }) => types.includes(spec.type))
+  const step = candidates.find((each) => each.name === name)
+  if (step !== undefined) return { run, step, baseEvent: { at: ctx.nowMs, node: step.number } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.length > 1 ? 'step' : types[0]!.replace('restartInput', 'restart input')
   throw rejection(
@@ -434,6 +434,6 @@ function findNode(ctx: RunContext, name: string | undefined, types: readonly Nod
 }
 
 function findAction(ctx: RunContext, name: string) {
-  const { run, baseEvent } = findNode(ctx, name, ACTION_TYPES)
-  return { run, node: actionAt(run, baseEvent.node), baseEvent }
+  const { run, baseEvent } = findStep(ctx, name, ACTION_TYPES)
+  return { run, step: actionAt(run, baseEvent.node), baseEvent }
 }

@@ -8,15 +8,15 @@ import { expectArgument, formatArgument } from '../../../../common/base/argument
 import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
 import { hash } from '../../entity/rows.js'
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { addressKey, addressOfWait, closedUpdateProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
-import type { JoinedStart, WaitNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
 import type { ParsedMessage, SentMessage } from '../state/parsing.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
+import type { JoinedStart, WaitStep } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
@@ -141,7 +141,7 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
     throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
 }
 
-function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
+function openWaitFor(run: FunctionRun, address: Address): WaitStep | undefined {
   const key = addressKey(address)
   return indexOf(run).find('listening', ({ spec, expiredAt }) => expiredAt === undefined && addressOfWait(spec) === key)
 }

@@ -6,17 +6,17 @@
  * `startedAt`, which gives it its own journal. It also has another cause, and so other idempotency keys and child ids.
  */
 
-import type { Commit } from '../../entity/commit.js'
+import { type Outcome, rejectionOutcome } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
-import { isEqualValue } from '../../entity/equality.js'
-import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
-import { NO_USES, withUse } from '../../entity/use-counts.js'
+import { NO_USES, withUse } from '../../entity/lifecycle/use-counts.js'
+import type { Commit } from '../../entity/log/commit.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import type { IdReuse } from '../api/types.js'
 import { type RunContext, rejection, requireRun, runReplaced } from '../reducers/context.js'
 import type { ParentLink } from '../state/child-protocol.js'
 import { hashOfHeldValue } from '../state/digest.js'
-import { indexOf } from '../state/node-index.js'
 import { hasResult, isFinished, type QueuedSignal, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 import { joinDiscarded, listDiscarded, unreadSignalsOf } from '../state/unread-signals.js'
 import { isUndone, stepsNotUndone } from '../steps/compensation.js'
 

@@ -6,9 +6,9 @@
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { type Outcome, unwrapOutcome } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
-import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
-import { MESSAGE_EXPIRED, releaseOf } from '../../entity/receipts.js'
+import { MESSAGE_EXPIRED, releaseOf } from '../../entity/messages/receipts.js'
 import type { PendingMessage } from '../../entity/rows.js'
 import { LIMITER } from '../../limit/protocol.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from '../effects/outgoing.js'
@@ -20,10 +20,10 @@ import { describeFailure, fromStepError } from '../errors/failure.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from '../rows/large-values.js'
 import { type ChildTag, childCommands } from '../state/child-protocol.js'
-import { type ActionNode, type ChildrenNode, FUNCTION_NODE, type NodeState } from '../state/node.js'
-import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from '../state/run.js'
+import { actionAt, asKind, feedsCommand, isStopping, type RunEntityState, type RunState, stepAt } from '../state/run.js'
 import { sizeLimitError, sizeOf } from '../state/sizes.js'
-import { childrenOf, isActionNode, isRefused } from '../state/status.js'
+import { childrenOf, isActionStep, isRefused } from '../state/status.js'
+import { type ActionStep, type ChildrenStep, MAIN_STEP, type StepState } from '../state/step.js'
 import { type ChildResult, childIdPrefixOf, generatedChildId, largeBytesOf } from '../steps/children.js'
 import { retrySafeSteps } from './commands.js'
 import type { RunFields } from './protocol.js'
@@ -52,7 +52,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
  */
 function noteDelivery(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const step = senderStepOf(run, message)
-  if (!isActionNode(step)) return
+  if (!isActionStep(step)) return
   const endsRefusal = isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
   if (step.hasNoWorker || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node: step.number })
 }
@@ -70,7 +70,7 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   // still waiting for that. So the child was never started (see child-protocol.ts), and the start can be sent again.
   // The exception is a step that is stopping. The new start would arrive after the cancellation, and the child would
   // run on.
-  if (isStopping(run, nodeAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
+  if (isStopping(run, stepAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
   else resend(ctx, message)
 }
 
@@ -83,7 +83,7 @@ function onSuccessorSettled(ctx: RunContext, run: RunState, message: PendingMess
 }
 
 /** Returns the step that has sent a message, unless the run itself has, or the step has left the state. */
-function senderStepOf(run: RunState, { node }: PendingMessage): NodeState | undefined {
+function senderStepOf(run: RunState, { node }: PendingMessage): StepState | undefined {
   return node === undefined ? undefined : run.nodes[node]
 }
 
@@ -96,19 +96,19 @@ export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEn
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
-  const node = asKind('children', run.nodes[event.node])
-  if (outcome.status === 'completed' && node.spec.collect === false)
+  const step = asKind('children', run.nodes[event.node])
+  if (outcome.status === 'completed' && step.spec.collect === false)
     return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
   if ('error' in outcome) {
-    const { step, message } = outcome.error
+    const { step: failedStep, message } = outcome.error
     const failed = {
       ...event,
-      error: step ? `${step}: ${message}` : message,
+      error: failedStep ? `${failedStep}: ${message}` : message,
       failure: fromStepError(outcome.error),
     }
     // A completed child has an error only if its result was too large to send.
     if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
-    const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
+    const isExpected = outcome.status === 'cancelled' && isStopping(run, step)
     return ctx.emit('childFailed', {
       ...failed,
       ...(outcome.isUndone && { isDefinite: true }),
@@ -118,9 +118,9 @@ export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEn
       ...(isExpected && { isExpected }),
     })
   }
-  const result = checked(() => childResultOf(run, node, outcome))
+  const result = checked(() => childResultOf(run, step, outcome))
   if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
-  else ctx.emit('childCompleted', { ...event, ...result, ...placeValue(ctx, node, result) })
+  else ctx.emit('childCompleted', { ...event, ...result, ...placeValue(ctx, step, result) })
 }
 
 /** The command with which a child reports that it has begun to write output. */
@@ -169,29 +169,29 @@ export function childSucceededLate(ctx: RunContext, { notice, tag }: RunFields<'
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
-  const node = asKind('command', senderStepOf(run, message))
+  const step = asKind('command', senderStepOf(run, message))
   const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
   // The receiver has kept a receipt, in order to recognize a repeated message. It can forget that now.
   if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
   if (run.status === 'terminated') return
   // The message was too old for the receiver to run it, so it has had no effect.
   if (isExpired) return resend(ctx, message)
-  const event = { at: ctx.nowMs, node: node.number }
+  const event = { at: ctx.nowMs, node: step.number }
   const failure = failureOf(outcome)
   if (failure !== null) return ctx.emit('failed', { ...event, ...failure, dueAt: null })
   const value = unwrapOutcome(outcome)
-  const bytes = checked(() => resultBytes(run, node, value))
+  const bytes = checked(() => resultBytes(run, step, value))
   if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
-  else ctx.emit('completed', { ...event, ...placeValue(ctx, node, { value, bytes }) })
+  else ctx.emit('completed', { ...event, ...placeValue(ctx, step, { value, bytes }) })
 }
 
 function childResultOf(
   run: RunState,
-  node: ChildrenNode,
+  step: ChildrenStep,
   { value, isSkipped }: { value: unknown; isSkipped?: true },
 ): ChildResult {
-  const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
-  if (node.spec.type === 'map') return mapResultOf(run, node, sized(value))
+  const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, step, kept) })
+  if (step.spec.type === 'map') return mapResultOf(run, step, sized(value))
   return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
 }
 
@@ -200,58 +200,58 @@ function childResultOf(
  *
  * @throws HoldfastError if the results of the map would be too large together.
  */
-function mapResultOf(run: RunState, node: ChildrenNode, result: ChildResult): ChildResult {
-  const { bytes: heldBytes, largeBytes = 0 } = node.children
+function mapResultOf(run: RunState, step: ChildrenStep, result: ChildResult): ChildResult {
+  const { bytes: heldBytes, largeBytes = 0 } = step.children
   const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)
   if (bytes > COLLECTED_BYTES_MAX) {
     const advice = 'return less from each child, or pass collect: false'
     throw new HoldfastError(
       'TOO_LARGE',
-      `the results of ${node.name} take over ${COLLECTED_BYTES_MAX} bytes; ${advice}`,
+      `the results of ${step.name} take over ${COLLECTED_BYTES_MAX} bytes; ${advice}`,
     )
   }
-  const needsPages = isLargeValue(result.value) || (bytes > INLINE_BYTES_MAX && !feedsCommand(run, node))
+  const needsPages = isLargeValue(result.value) || (bytes > INLINE_BYTES_MAX && !feedsCommand(run, step))
   return needsPages ? { ...result, needsPages } : result
 }
 
 /** @throws HoldfastError if the run has no room for the value. */
-function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
+function resultBytes(run: RunState, step: ActionStep, value: unknown): number {
   // The results of a map are nested one level deeper than other values.
-  const bytes = sizeOf(`the result of ${node.name}`, [value])
-  const error = sizeLimitError(run, node, bytes + (childrenOf(node)?.bytes ?? 0))
+  const bytes = sizeOf(`the result of ${step.name}`, [value])
+  const error = sizeLimitError(run, step, bytes + (childrenOf(step)?.bytes ?? 0))
   if (error !== null) throw error
   return bytes
 }
 
-/** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
+/** Returns the common fields of a child's events, or null unless the step is waiting for the run `workflow/id`. */
 function openChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
   if (tag === null) return null
-  const { nodeNumber, name, child } = identifyChild(tag, sender)
+  const { stepNumber, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
-  const node = run?.nodes[nodeNumber]
+  const step = run?.nodes[stepNumber]
   const item = itemOf(name)
-  if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
-  const open = node.children.open.find(([each]) => each === item)
+  if (run === undefined || step?.kind !== 'children' || step.status !== 'running') return null
+  const open = step.children.open.find(([each]) => each === item)
   if (open === undefined) return null
-  const generatedId = generatedChildId(run, nodeNumber, open)
-  return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: nodeNumber, item, child } : null
+  const generatedId = generatedChildId(run, stepNumber, open)
+  return name === `${step.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: stepNumber, item, child } : null
 }
 
 /**
- * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
- * function's run, the event belongs to the function's own node.
+ * Like `openChildEvent`, but accepts every child that the step has ever started. If the step has left the state of a
+ * function's run, the event belongs to the function's main step.
  */
 function anyChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
   if (tag === null) return null
-  const { nodeNumber, name, child } = identifyChild(tag, sender)
+  const { stepNumber, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
-  const node = run?.nodes[nodeNumber]
+  const step = run?.nodes[stepNumber]
   const item = itemOf(name)
   if (run === undefined) return null
-  const hasLeft = node === undefined && run.function !== undefined
+  const hasLeft = step === undefined && run.function !== undefined
   const isOwnChild = name.startsWith(childIdPrefixOf(run), name.indexOf('/') + 1)
-  if (!isOwnChild || !(hasLeft || node?.kind === 'children')) return null
-  return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : nodeNumber, item, child }
+  if (!isOwnChild || !(hasLeft || step?.kind === 'children')) return null
+  return { at: ctx.nowMs, node: hasLeft ? MAIN_STEP : stepNumber, item, child }
 }
 
 /**
@@ -259,11 +259,11 @@ function anyChildEvent(ctx: RunContext, tag: ChildTag | null, sender: string) {
  * returned `name` is `workflow/<generated id>`, even if the workflow's code has chosen another id. Only the generated
  * id shows the item and the attempt.
  */
-function identifyChild(tag: ChildTag, sender: string): { nodeNumber: number; name: string; child: string } {
+function identifyChild(tag: ChildTag, sender: string): { stepNumber: number; name: string; child: string } {
   const idStart = sender.indexOf('/') + 1
   const child = sender.slice(idStart)
-  if (typeof tag === 'number') return { nodeNumber: tag, name: sender, child }
-  return { nodeNumber: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
+  if (typeof tag === 'number') return { stepNumber: tag, name: sender, child }
+  return { stepNumber: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
 }
 
 /** A generated id ends with a dot and the index of the child's item. */

@@ -3,9 +3,9 @@
  * several runs in turn, so a request that was authorized for one of them must not reach the next.
  */
 
+import { type Outcome, type RejectedError, rejectionOutcome } from '../../entity/calls/outcome.js'
+import type { ExpectedRun } from '../../entity/calls/visitor.js'
 import { expectCaller } from '../../entity/definition.js'
-import { type Outcome, type RejectedError, rejectionOutcome } from '../../entity/outcome.js'
-import type { ExpectedRun } from '../../entity/visitor.js'
 import { type RunContext, rejection, runReplaced } from '../reducers/context.js'
 import type { RunState } from '../state/run.js'
 import type { RunViews } from './protocol.js'

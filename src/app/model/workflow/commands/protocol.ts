@@ -6,7 +6,7 @@
  * fields in that list.
  */
 
-import { command, defineCommands, type FieldsOf } from '../../entity/typed-commands.js'
+import { command, defineCommands, type FieldsOf } from '../../entity/calls/typed-commands.js'
 import { holderCommands } from '../../limit/protocol.js'
 import type { RunOptions } from '../api/types.js'
 import { successorCommands } from '../effects/successor.js'

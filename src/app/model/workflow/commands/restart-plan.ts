@@ -13,12 +13,12 @@
  */
 import { formatArgument } from '../../../../common/base/arguments.js'
 import type { DiscardedSignal, DiscardedSignals, JournalOutcome, JournalStep } from '../api/types.js'
-import type { NodeSpec } from '../graphs/graph.js'
+import type { StepSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
 import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
 import { type JournalEntry, messageNameOf, type StoredTurn, validTurns } from '../rows/journal.js'
-import { FUNCTION_NODE } from '../state/node.js'
-import { type FunctionRun, nodesOf, type QueuedSignal } from '../state/run.js'
+import { allSteps, type FunctionRun, type QueuedSignal } from '../state/run.js'
+import { MAIN_STEP } from '../state/step.js'
 import { listDiscarded } from '../state/unread-signals.js'
 
 const NAMES_SHOWN = 20
@@ -77,7 +77,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   besideStep.delete(step!)
 
   // A withdrawn step is either still in the run's state, or has its number in the turn that received its outcome.
-  const withdrawnNumbers = nodesOf(run).flatMap(({ name, number }) => (withdrawnSteps.has(name) ? [number] : []))
+  const withdrawnNumbers = allSteps(run).flatMap(({ name, number }) => (withdrawnSteps.has(name) ? [number] : []))
   const redeliveries: Redelivery[] = []
   const repeated: string[] = []
   const writers: string[] = []
@@ -106,7 +106,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     .filter((each) => !refused.has(each.step) && !requeued.some((signal) => signal.step === each.step))
   const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
   // The children that earlier rounds have left behind are no part of this round.
-  const lastOfEarlierRounds = nodesOf(run).findLast(({ leftBehind }) => leftBehind)?.number ?? FUNCTION_NODE
+  const lastOfEarlierRounds = allSteps(run).findLast(({ leftBehind }) => leftBehind)?.number ?? MAIN_STEP
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
@@ -156,7 +156,7 @@ function forgottenSignalsOf(
  * - In a diverged run, every step with an effect needs it. There the operator wants the run to go on, and not its work to
  *   be repeated: a payment whose step was only renamed would be made twice.
  */
-export function needsForce(run: FunctionRun, step: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
+export function needsForce(run: FunctionRun, step: JournalStep | StepSpec, isBesideStep: boolean): boolean {
   const { type, isTransaction } = step
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
   if (run.function.hasDiverged) return true
@@ -209,9 +209,9 @@ function isListener({ type }: JournalStep): boolean {
 
 /** Returns the number of a closed wait. The state keeps only the last few. */
 function closedWaitOf(run: FunctionRun, name: string): number {
-  const node = nodesOf(run).find((each) => each.name === name && !isPlaceholder(each))
-  if (node === undefined) throw endedSince(name)
-  return node.number
+  const step = allSteps(run).find((each) => each.name === name && !isPlaceholder(each))
+  if (step === undefined) throw endedSince(name)
+  return step.number
 }
 
 function endedSince(kept: string): Error {

@@ -8,22 +8,16 @@
  * With `force`, the operator accepts that running work is aborted, that effects are repeated, and that signals are
  * forgotten.
  */
+
+import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
-import { RejectedError } from '../../entity/outcome.js'
 import { discardIntent } from '../effects/intents.js'
 import { appendEntries } from '../jobs/turns.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { outputNameOf } from '../reducers/output-events.js'
-import type { ActionNode, NodeState } from '../state/node.js'
-import {
-  type FunctionRun,
-  functionNodeOf,
-  hasResult,
-  isFunctionRun,
-  mayHaveOutput,
-  type RunState,
-} from '../state/run.js'
-import { hasCompensation, isActionNode, isInDoubt, isRunningInline, isRunningTask } from '../state/status.js'
+import { type FunctionRun, hasResult, isFunctionRun, mainStepOf, mayHaveOutput, type RunState } from '../state/run.js'
+import { hasCompensation, isActionStep, isInDoubt, isRunningInline, isRunningTask } from '../state/status.js'
+import type { ActionStep, StepState } from '../state/step.js'
 import { outcomeOf } from '../steps/compensation.js'
 import { functionSteps } from '../steps/function-steps.js'
 import type { RunFields } from './protocol.js'
@@ -41,15 +35,15 @@ export function restart(ctx: RunContext, { plan, force }: RunFields<'restart'>):
   const { step, firstEntry, firstNumber, redeliveries, requeued, reopened, discarded } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
-  for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
-  for (const node of kept) expectOutcomeKept(node)
-  for (const node of kept.filter(isActionNode)) expectLossKept(node, plan)
+  for (const step of withdrawn.filter(isActionStep)) expectWithdrawable(run, step, force === true)
+  for (const step of kept) expectOutcomeKept(step)
+  for (const step of kept.filter(isActionStep)) expectLossKept(step, plan)
   if (force !== true) expectNoForgottenSignal(plan)
   if (force !== true) expectNoRepeatedEffect(run, plan, withdrawn)
-  for (const node of withdrawn) discardIntent(ctx, run, node)
+  for (const step of withdrawn) discardIntent(ctx, run, step)
   // The new steps will have the same names, so readers of the run's output must first discard what the withdrawn steps
   // wrote.
-  const writers = withdrawn.filter((node) => mayHaveOutput(run, node)).map(({ name }) => name)
+  const writers = withdrawn.filter((step) => mayHaveOutput(run, step)).map(({ name }) => name)
   for (const name of new Set([...plan.writers, ...writers]))
     ctx.emit('outputReset', { step: outputNameOf(run, { name }) })
   ctx.emit('restarted', {
@@ -91,7 +85,7 @@ function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: Restart
     ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs
   )
     throw rejection('FINISHED', `the retention period of ${ctx.id} is over, so it cannot be restarted`)
-  if (functionNodeOf(run).execution >= RESTARTS_MAX)
+  if (mainStepOf(run).execution >= RESTARTS_MAX)
     throw rejection('TOO_MANY_RESTARTS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
   const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
   if (!isSameJournal)
@@ -109,15 +103,15 @@ function stillRunningError(what: string): Error {
 }
 
 /** A restart forgets the step, so the run must have nothing left to await or undo for it. */
-function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean): void {
-  const { name, status, spec, hasNoWorker } = node
-  if (isRunningTask(node) && !hasNoWorker && !force) throw stillRunningError(name)
+function expectWithdrawable(run: FunctionRun, step: ActionStep, force: boolean): void {
+  const { name, status, spec, hasNoWorker } = step
+  if (isRunningTask(step) && !hasNoWorker && !force) throw stillRunningError(name)
   // A handler can be aborted, but a command or a child run has yet to send its outcome to this step.
   if (status === 'running' && spec.type !== 'step' && spec.type !== 'task') {
-    const advice = node.kind === 'children' ? ', or cancel its child runs' : ''
+    const advice = step.kind === 'children' ? ', or cancel its child runs' : ''
     throw rejection('INVALID_STATE', `${name} is running; wait until it has ended${advice}`)
   }
-  if ((mayHaveHadEffect(node) || isInlineAttemptAtWorker(run, node)) && hasCompensation(node)) {
+  if ((mayHaveHadEffect(step) || isInlineAttemptAtWorker(run, step)) && hasCompensation(step)) {
     const advice = 'restart from a later step, or cancel the run'
     throw rejection('INVALID_STATE', `${name} would run twice, but be compensated only once; ${advice}`)
   }
@@ -129,31 +123,31 @@ function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean):
  * Say that the function starts a step, and returns without awaiting it. When the result arrives, the run drops it,
  * unless a compensation needs it or it is in the journal. A restart that keeps this step would have nothing to deliver.
  */
-function expectOutcomeKept(node: NodeState): void {
-  if (node.delivery !== 'abandoned' || node.status !== 'completed' || hasCompensation(node)) return
-  if (node.spilledBytes !== undefined || node.outcomeEntry !== undefined) return
-  const problem = `the function has returned without the result of ${node.name}, which was not kept`
-  throw rejection('INVALID_STATE', `${problem}; restart from ${node.name}`)
+function expectOutcomeKept(step: StepState): void {
+  if (step.delivery !== 'abandoned' || step.status !== 'completed' || hasCompensation(step)) return
+  if (step.spilledBytes !== undefined || step.outcomeEntry !== undefined) return
+  const problem = `the function has returned without the result of ${step.name}, which was not kept`
+  throw rejection('INVALID_STATE', `${problem}; restart from ${step.name}`)
 }
 
 /**
  * Rejects the restart if a step has been undone because it lost a race, and might now win that race. The first withdrawn
  * turn is exempt, because it gets the same outcome again.
  */
-function expectLossKept({ name, lostRace }: ActionNode, { firstEntry }: RestartPlan): void {
+function expectLossKept({ name, lostRace }: ActionStep, { firstEntry }: RestartPlan): void {
   if (lostRace === undefined || lostRace.entry <= firstEntry) return
   const problem = `${name} has lost a race since that point, and is undone by its compensation`
   throw rejection('INVALID_STATE', `${problem}; restart from a step after the race, or cancel the run`)
 }
 
-function expectNoRepeatedEffect(run: FunctionRun, plan: RestartPlan, withdrawn: readonly NodeState[]): void {
-  const { step, askedAfter, repeated } = plan
+function expectNoRepeatedEffect(run: FunctionRun, plan: RestartPlan, withdrawn: readonly StepState[]): void {
+  const { step: named, askedAfter, repeated } = plan
   // A step is *beside* the one that the operator has named if the same turn asked for both. Each turn receives one
   // outcome, so that is the case if both were asked for after the same step.
-  const isBesideStep = (node: NodeState) =>
-    step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
+  const isBesideStep = (step: StepState) =>
+    named !== undefined && step.name !== named && step.asked?.after === (askedAfter ?? null)
   const repeatedInState = withdrawn.filter(
-    (node) => mayHaveHadEffect(node) && needsForce(run, node.spec, isBesideStep(node)),
+    (step) => mayHaveHadEffect(step) && needsForce(run, step.spec, isBesideStep(step)),
   )
   const names = [...new Set([...repeated, ...repeatedInState.map(({ name }) => name)])]
   if (names.length === 0) return
@@ -174,12 +168,12 @@ function expectNoForgottenSignal({ firstForgotten }: RestartPlan): void {
   )
 }
 
-function isInlineAttemptAtWorker(run: FunctionRun, node: NodeState): boolean {
-  return isRunningInline(node) && run.function.job !== undefined
+function isInlineAttemptAtWorker(run: FunctionRun, step: StepState): boolean {
+  return isRunningInline(step) && run.function.job !== undefined
 }
 
-function mayHaveHadEffect(node: NodeState): boolean {
-  if (!isActionNode(node) || node.startedAt === undefined) return false
+function mayHaveHadEffect(step: StepState): boolean {
+  if (!isActionStep(step) || step.startedAt === undefined) return false
   // A running task counts even if it has no worker now, because a worker may have begun it earlier.
-  return isRunningTask(node) || isInDoubt(node) || outcomeOf(node).status !== 'failed'
+  return isRunningTask(step) || isInDoubt(step) || outcomeOf(step).status !== 'failed'
 }

@@ -16,6 +16,7 @@ import {
   ONE_VALUE,
 } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
+import { type CommandHandlers, toEntityCommands } from '../../entity/calls/typed-commands.js'
 import { HandlerContext } from '../../entity/context.js'
 import {
   builtInEntity,
@@ -27,9 +28,8 @@ import {
 } from '../../entity/definition.js'
 import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
 import type { PendingMessage } from '../../entity/rows.js'
-import { validate } from '../../entity/schema.js'
-import { type CommandHandlers, toEntityCommands } from '../../entity/typed-commands.js'
-import { decode } from '../../entity/values.js'
+import { validate } from '../../entity/values/schema.js'
+import { decode } from '../../entity/values/values.js'
 import { limitSpecsOf } from '../../limit/limit.js'
 import type { LimitSpec } from '../../limit/protocol.js'
 import type { GraphBuilder, Ref } from '../api/builder-types.js'
@@ -55,7 +55,7 @@ import { startCommands } from '../commands/start-commands.js'
 import { fireDueTimers, withEffects } from '../effects/effects.js'
 import { permitGranted } from '../effects/permits.js'
 import { ASYNC_ADVICE, buildGraph } from '../graphs/builder.js'
-import { checkGraph, type Graph, invalid, isEdge, type NodeSpec, type RunSettings } from '../graphs/graph.js'
+import { checkGraph, type Graph, invalid, isEdge, type RunSettings, type StepSpec } from '../graphs/graph.js'
 import {
   applicablePins,
   expectPinnedVersions,
@@ -71,7 +71,6 @@ import { reducers } from '../reducers/reducers.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from '../rows/large-values.js'
 import { RUN_FORMAT } from '../rows/run-format.js'
 import { RUN_LOG } from '../rows/run-log.js'
-import type { JoinedStart } from '../state/node.js'
 import {
   hasReceived,
   missingVersionProblem,
@@ -83,6 +82,7 @@ import {
   unwrapParsed,
 } from '../state/parsing.js'
 import { isFinished, type RunEntityState } from '../state/run.js'
+import type { JoinedStart } from '../state/step.js'
 import { checkedHashOf } from '../state/value-hash.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
@@ -164,7 +164,7 @@ export function graph(name: string, ...rest: unknown[]): Workflow {
   const graphFrom = (settings: RunSettings, input: unknown) => {
     const built = buildGraph(build, settings, input)
     const nodes = built.nodes.map(
-      (spec): NodeSpec =>
+      (spec): StepSpec =>
         spec.type === 'signal' && !Object.hasOwn(signals, spec.target) ? { ...spec, hasNoSchema: true } : spec,
     )
     if (!isTask(lastStep)) return { ...built, nodes }

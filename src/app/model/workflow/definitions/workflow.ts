@@ -1,6 +1,6 @@
 /**
  * Defines `workflow`. A workflow function is both an entity type, which holds its runs, and a task, which workers run.
- * The graph of each run starts with that task as its only node.
+ * The graph of each run starts with that task as its only step.
  */
 
 import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
@@ -11,7 +11,7 @@ import type { AcceptedValues, Returned, Sent, SentSignals, WithParsedTypes } fro
 import { functionTask, optionsAndFunction } from '../api/task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
 import { copyIntoRun } from '../graphs/builder.js'
-import { FUNCTION_NODE } from '../state/node.js'
+import { MAIN_STEP } from '../state/step.js'
 import { defineWorkflow } from './definition.js'
 
 const CONCURRENCY_DEFAULT = 1_000
@@ -89,12 +89,12 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     workflowOptions,
     (settings, input) => {
       // A schema may transform the input or add a random default, so the parsed input is stored with the function's
-      // node. Without a schema, the function gets the run's own input, which need not be stored twice.
+      // step. Without a schema, the function gets the run's own input, which need not be stored twice.
       const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]
       return {
         // `task` is defined below, before any run is started.
         nodes: [{ type: 'task', target: task.id, inputs }],
-        result: { node: FUNCTION_NODE },
+        result: { node: MAIN_STEP },
         isFunction: true,
         ...settings,
         ...cleanup,

@@ -8,8 +8,8 @@
 
 import { DURATION_MS_MAX } from '../../../../common/base/duration.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
-import { indexOf } from '../state/node-index.js'
 import { hasOutcome, hasResult, isFinished, isFunctionRun, type RunEntityState, type RunState } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 import { applyFunctionEffects } from './function-effects.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { resetRestartedSteps } from './output.js'
@@ -64,8 +64,8 @@ function sendAndAdmit(ctx: RunContext, run: RunState): boolean {
 export function fireDueTimers(ctx: RunContext): void {
   const run = requireRun(ctx)
   for (let dueMs = nextDueMs(ctx); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs(ctx)) {
-    const node = indexOf(run).nextDue()
-    if (node?.dueAt === dueMs) ctx.emit('timerFired', { at: ctx.nowMs, node: node.number })
+    const step = indexOf(run).nextDue()
+    if (step?.dueAt === dueMs) ctx.emit('timerFired', { at: ctx.nowMs, node: step.number })
     else ctx.emit(run.function?.phase.name === 'cleanup' ? 'cleanupTimedOut' : 'timedOut', { at: ctx.nowMs })
   }
 }

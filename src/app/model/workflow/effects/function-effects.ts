@@ -1,20 +1,19 @@
 /**
  * The rows and events that follow from the state of a function's run, in the same commit that changes the state. Above
- * all, results and failures that the function has yet to receive are *spilled*: moved from the state, whose size is
- * limited, to rows of their own.
+ * all, results and failures that the function has yet to receive are spilled to rows of their own.
  *
  * The effects also write intent rows: a step of `ctx.transaction` can commit only while its intent row exists. They put
  * new warnings into the history, and start the next round of a function that has continued as new.
  */
 
 import { HandlerContext } from '../../entity/context.js'
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import { remainingSteps } from '../reducers/advance-function.js'
 import type { RunContext } from '../reducers/context.js'
 import { journalKeys } from '../rows/journal.js'
-import { indexOf } from '../state/node-index.js'
-import { type FunctionRun, isFinished, nodeAt } from '../state/run.js'
+import { type FunctionRun, isFinished, stepAt } from '../state/run.js'
 import { hasCompensation, holdsValue } from '../state/status.js'
+import { indexOf } from '../state/step-index.js'
 import { divideUnreadSignals } from '../state/unread-signals.js'
 import { stepErrorOf } from '../steps/errors.js'
 import { syncIntents } from './intents.js'
@@ -57,23 +56,23 @@ function spillValues(ctx: RunContext, run: FunctionRun): void {
   const isFull = () => indexOf(run).total('spillableBytes') > READY_BYTES_MAX
   if (!isFull()) return
   for (const number of run.function.ready.toReversed()) {
-    const node = nodeAt(run, number)
-    if (!holdsValue(node) || hasCompensation(node)) continue
+    const step = stepAt(run, number)
+    if (!holdsValue(step) || hasCompensation(step)) continue
     // A result row holds an array with one item, which is the value.
-    writeResultRow(ctx, run, node, encode([node.value]))
+    writeResultRow(ctx, run, step, encode([step.value]))
     ctx.emit('spilled', { node: number })
     if (!isFull()) return
   }
 }
 
 function spillFailures(ctx: RunContext, run: FunctionRun): void {
-  for (const node of indexOf(run).members('withFailureToSpill').slice(0, SPILLED_FAILURES_MAX)) {
+  for (const step of indexOf(run).members('withFailureToSpill').slice(0, SPILLED_FAILURES_MAX)) {
     HandlerContext.senderOf(ctx).write({
-      key: journalKeys.failure(journalOf(ctx, run), node.number),
-      value: encode(stepErrorOf(node)),
-      dedupKey: `failure ${run.startedAt} ${node.number} ${ctx.id}`,
+      key: journalKeys.failure(journalOf(ctx, run), step.number),
+      value: encode(stepErrorOf(step)),
+      dedupKey: `failure ${run.startedAt} ${step.number} ${ctx.id}`,
     })
-    ctx.emit('failureSpilled', { node: node.number })
+    ctx.emit('failureSpilled', { node: step.number })
   }
 }
 

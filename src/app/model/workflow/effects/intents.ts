@@ -11,12 +11,12 @@
  */
 import { HandlerContext } from '../../entity/context.js'
 import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import type { RunContext } from '../reducers/context.js'
-import type { NodeState, TransactionNode } from '../state/node.js'
-import { requiredIntentOf } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import { asKind, type RunState } from '../state/run.js'
+import type { StepState, TransactionStep } from '../state/step.js'
+import { requiredIntentOf } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 
 /** Identifies a transaction step. Step numbers are never reused, not even after the function has continued as new. */
 export interface IntentId {
@@ -44,21 +44,21 @@ export function parseIntentKey(key: RowKey): IntentKey {
 
 /** Writes and deletes rows, in the commit that starts or ends an attempt. */
 export function syncIntents(ctx: RunContext, run: RunState): void {
-  for (const node of indexOf(run).members('withStaleIntent')) {
-    const intent = requiredIntentOf(asKind('transaction', node))
-    writeRows(ctx, run, node, intent)
-    ctx.emit('intentChanged', { node: node.number, intent })
+  for (const step of indexOf(run).members('withStaleIntent')) {
+    const intent = requiredIntentOf(asKind('transaction', step))
+    writeRows(ctx, run, step, intent)
+    ctx.emit('intentChanged', { node: step.number, intent })
   }
 }
 
 /** Deletes the rows of a step that a restart removes. It cannot commit afterwards, but may have committed before. */
-export function discardIntent(ctx: RunContext, run: RunState, node: NodeState): void {
-  if (node.kind === 'transaction' && node.intent !== 'none') writeRows(ctx, run, node, 'none')
+export function discardIntent(ctx: RunContext, run: RunState, step: StepState): void {
+  if (step.kind === 'transaction' && step.intent !== 'none') writeRows(ctx, run, step, 'none')
 }
 
-function writeRows(ctx: RunContext, run: RunState, node: NodeState, intent: TransactionNode['intent']): void {
+function writeRows(ctx: RunContext, run: RunState, step: StepState, intent: TransactionStep['intent']): void {
   const sender = HandlerContext.senderOf(ctx)
-  const id = { run: sender.key, startedAt: run.startedAt, node: node.number }
+  const id = { run: sender.key, startedAt: run.startedAt, node: step.number }
   const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
     sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
   write('intent', intent === 'open' ? encode(true) : null)

@@ -7,7 +7,7 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { HandlerContext } from '../../entity/context.js'
 import { expectId } from '../../entity/definition.js'
-import { isEqualValue } from '../../entity/equality.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import type { TaskFailure } from '../api/types.js'
 import { NO_STEP } from '../errors/failure.js'
 import { isEdge } from '../graphs/graph.js'
@@ -23,12 +23,12 @@ import {
   type ParentLink,
   parentCommands,
 } from '../state/child-protocol.js'
-import type { ActionNode, ChildrenNode } from '../state/node.js'
-import { hasOrders } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import { heldLimitsOf } from '../state/permit-state.js'
 import { hasOutcome, hasResult, inputValues, missingResultOf, type RunState, resultOf } from '../state/run.js'
 import { sizeOf, tooLarge } from '../state/sizes.js'
+import type { ActionStep, ChildrenStep } from '../state/step.js'
+import { hasOrders } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { childId, childInput, childTag, keyOriginOf, nextItem } from '../steps/children.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from '../steps/compensation.js'
 import { stuckReportOf } from '../steps/stuck.js'
@@ -47,9 +47,9 @@ export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
   // A message that cannot be sent fails its step, which may give other steps something to send.
   for (let hasSent = true; hasSent; ) {
     hasSent = false
-    for (const node of indexOf(run).members('maySend')) {
-      while (hasMessageToSend(run, node)) {
-        const hadRoom = maybeSend(ctx, room, run, node)
+    for (const step of indexOf(run).members('maySend')) {
+      while (hasMessageToSend(run, step)) {
+        const hadRoom = maybeSend(ctx, room, run, step)
         if (!hadRoom) break
         hasSent = true
       }
@@ -118,79 +118,79 @@ export function checked<T>(check: () => T): T | HoldfastError {
   }
 }
 
-/** Returns the first node that has a message to send. */
-export function nextSender(run: RunState): ActionNode | undefined {
-  return indexOf(run).find('maySend', (node) => hasMessageToSend(run, node))
+/** Returns the first step that has a message to send. */
+export function nextSender(run: RunState): ActionStep | undefined {
+  return indexOf(run).find('maySend', (step) => hasMessageToSend(run, step))
 }
 
-function hasMessageToSend(run: RunState, node: ActionNode): boolean {
-  if (node.kind !== 'children') return node.kind === 'command' && node.status === 'running' && !node.isSent
-  return hasOrders(node.children) || (node.status === 'running' && nextItem(run, node) !== null)
+function hasMessageToSend(run: RunState, step: ActionStep): boolean {
+  if (step.kind !== 'children') return step.kind === 'command' && step.status === 'running' && !step.isSent
+  return hasOrders(step.children) || (step.status === 'running' && nextItem(run, step) !== null)
 }
 
 /**
  * Sends the next message of a step, or fails the step if that message is invalid. Returns false if there is no room for
  * it.
  */
-function maybeSend(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
-  if (node.kind !== 'children') return maybeSendCommand(ctx, room, run, node)
-  return hasOrders(node.children) ? maybeSendOrders(ctx, room, run, node) : maybeStartChild(ctx, room, run, node)
+function maybeSend(ctx: RunContext, room: OutboxRoom, run: RunState, step: ActionStep): boolean {
+  if (step.kind !== 'children') return maybeSendCommand(ctx, room, run, step)
+  return hasOrders(step.children) ? maybeSendOrders(ctx, room, run, step) : maybeStartChild(ctx, room, run, step)
 }
 
-function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
+function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, step: ActionStep): boolean {
   const { sender } = room
-  const [to, ...args] = inputValues(run, node)
-  const event = { at: ctx.nowMs, node: node.number }
+  const [to, ...args] = inputValues(run, step)
+  const event = { at: ctx.nowMs, node: step.number }
   const bytes = checked(() => {
-    expectId(`the id of the ${node.spec.target}`, to)
+    expectId(`the id of the ${step.spec.target}`, to)
     const large = args.find(isLargeValue)
-    if (large !== undefined) throw tooLarge(`an argument of ${node.name}`, large.$largeValue.bytes, MESSAGE_BYTES_MAX)
-    return payloadBytes(`the arguments of ${node.name}`, args)
+    if (large !== undefined) throw tooLarge(`an argument of ${step.name}`, large.$largeValue.bytes, MESSAGE_BYTES_MAX)
+    return payloadBytes(`the arguments of ${step.name}`, args)
   })
   if (bytes instanceof HoldfastError) ctx.emit('failed', { ...event, ...definiteFailure(bytes), dueAt: null })
-  else if (!room.fits(bytes, node.spec.target, to as string)) return false
+  else if (!room.fits(bytes, step.spec.target, to as string)) return false
   else {
     sender.send({
-      type: node.spec.target,
+      type: step.spec.target,
       to: to as string,
-      name: node.spec.command!,
+      name: step.spec.command!,
       args,
       // The receiver keeps the outcome until the run has recorded it, so that a repeated message does not run twice.
       receipt: 'keep',
-      node: node.number,
+      node: step.number,
     })
     ctx.emit('sent', event)
   }
   return true
 }
 
-function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
+function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, step: ChildrenStep): boolean {
   const { sender } = room
-  const item = nextItem(run, node)!
-  const input = childInput(run, node, item)
-  const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
-  if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
-  const id = childId(run, node.number, [item, node.jobNumber])
-  const event = { at: ctx.nowMs, node: node.number, item, child: id }
-  const inherited = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
+  const item = nextItem(run, step)!
+  const input = childInput(run, step, item)
+  const bytes = checked(() => payloadBytes(`the input of ${step.name}`, input))
+  if (typeof bytes === 'number' && !room.fits(bytes, step.spec.target)) return false
+  const id = childId(run, step.number, [item, step.jobNumber])
+  const event = { at: ctx.nowMs, node: step.number, item, child: id }
+  const inherited = step.spec.childId === undefined ? childCauseOf(run, step, item) : undefined
   // Only a started child can fail, so this is emitted even if the input is invalid.
   ctx.emit('childStarted', event)
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
     const depth = (run.parent?.depth ?? 0) + 1
-    const labels = node.spec.labels === undefined ? run.labels : { ...run.labels, ...node.spec.labels }
+    const labels = step.spec.labels === undefined ? run.labels : { ...run.labels, ...step.spec.labels }
     const options = {
-      pins: pinsOf(run, node),
+      pins: pinsOf(run, step),
       ...inherited,
-      keyOrigin: keyOriginOf(node.children, item),
+      keyOrigin: keyOriginOf(step.children, item),
       ...inheritedFrom(run),
       ...(labels && { labels }),
-      ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
-      parentScope: scopeOf(sender.name, node.leftBehind ? { ...run, function: node.leftBehind } : run),
+      ...(step.spec.reuseId && { reuseId: step.spec.reuseId }),
+      parentScope: scopeOf(sender.name, step.leftBehind ? { ...run, function: step.leftBehind } : run),
     }
-    const tag = childTag(run, node, [item, node.jobNumber])
+    const tag = childTag(run, step, [item, step.jobNumber])
     const start = childCommands.startChild({ input, fairnessKey: run.fairnessKey, depth, tag, options })
-    sender.send({ node: node.number, type: node.spec.target, to: id, ...start })
+    sender.send({ node: step.number, type: step.spec.target, to: id, ...start })
   }
   return true
 }
@@ -209,7 +209,7 @@ function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'owner' |
  * Returns the versions of the code that a child must use: those that the run started with, unless an operator has
  * waived that.
  */
-function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
+function pinsOf(run: RunState, { spec, children }: ChildrenStep): VersionPins {
   return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
 
@@ -217,9 +217,9 @@ function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
  * Sends *orders* to open children: messages that tell them to retry or to stop. If both are waiting to be sent, the
  * retries go first, because they were given first.
  */
-function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
+function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, step: ChildrenStep): boolean {
   const { sender } = room
-  const { spec, children } = node
+  const { spec, children } = step
   const { toStop, toRetry = [] } = children
   const isRetry = toRetry.length > 0
   const stopOrder = run.status === 'terminated' ? childCommands.terminate : childCommands.cancel
@@ -229,13 +229,13 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
     if (!room.fits(0, spec.target)) break
     sender.send({
       type: spec.target,
-      to: childId(run, node.number, child),
-      ...order(spec.childId === undefined ? {} : { tag: childTag(run, node, child) }),
-      node: node.number,
+      to: childId(run, step.number, child),
+      ...order(spec.childId === undefined ? {} : { tag: childTag(run, step, child) }),
+      node: step.number,
     })
     count++
   }
-  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: node.number, count })
+  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: step.number, count })
   return count > 0
 }
 
@@ -281,7 +281,7 @@ function outcomeWithoutResult(name: string, run: RunState): ChildOutcome {
  * arguments. If one of them is the result of another step, it may differ the next time, and so may the key. An `after`
  * input is only awaited, and is no argument.
  */
-function hasRepeatableKey({ spec }: ActionNode): boolean {
+function hasRepeatableKey({ spec }: ActionStep): boolean {
   return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)
 }
 

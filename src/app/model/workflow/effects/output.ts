@@ -3,9 +3,8 @@
  * step's handler may be called several times, because of retries and failovers, and readers must not get a mixture of
  * those calls.
  *
- * The chunks are rows beside the run's log. The state only names each step's *writer*: the call of a handler whose
- * chunks count. When the writer changes, the stream gets a *reset*, which tells readers to discard what the step has
- * written so far.
+ * The chunks are rows beside the run's log. The state only names each step's writer. When the writer changes, the
+ * stream gets a reset.
  *
  * Invariant: if a step has a result, then its output since its last reset is all that the handler with that result has
  * written, and nothing else.
@@ -15,9 +14,9 @@ import type { RunContext } from '../reducers/context.js'
 import { outputNameOf, resetOf } from '../reducers/output-events.js'
 import { isReusableId } from '../state/causes.js'
 import { parentCommands } from '../state/child-protocol.js'
-import type { OutputWriter, WorkerNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
-import { nodeAt, type RunState, workerNodeAt } from '../state/run.js'
+import { type RunState, stepAt, workerStepAt } from '../state/run.js'
+import type { OutputWriter, WorkerStep } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 
 /** The fields of a `JobReport` that identify a call of a handler. */
 interface Reporter {
@@ -25,7 +24,7 @@ interface Reporter {
   readonly serial?: number
 }
 
-export function isWriter({ writer }: WorkerNode, { host, serial }: Reporter): boolean {
+export function isWriter({ writer }: WorkerStep, { host, serial }: Reporter): boolean {
   return writer?.host === host && writer.serial === serial
 }
 
@@ -33,14 +32,14 @@ export function isWriter({ writer }: WorkerNode, { host, serial }: Reporter): bo
  * Whether the stream has all that a handler has written. Otherwise its step must not use its result. `output` is
  * undefined if the handler wrote nothing, and otherwise says whether the run has stored all its chunks.
  */
-export function hasCompleteOutput(node: WorkerNode, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
-  return output === undefined || (output === 'stored' && isWriter(node, reporter))
+export function hasCompleteOutput(step: WorkerStep, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
+  return output === undefined || (output === 'stored' && isWriter(step, reporter))
 }
 
 /** Makes a handler the writer of its step. */
 export function openOutput(ctx: RunContext, node: number, writer: OutputWriter): void {
   const run = ctx.state.run as RunState
-  maybeResetOutput(ctx, run, workerNodeAt(run, node))
+  maybeResetOutput(ctx, run, workerStepAt(run, node))
   maybeTellParent(ctx, run)
   ctx.emit('outputOpened', { node, writer })
 }
@@ -52,12 +51,12 @@ export function linkChildOutput(
   startedAt: number | undefined,
 ): void {
   const run = ctx.state.run as RunState
-  const node = nodeAt(run, child.node)
-  const item = node.spec.type === 'child' ? {} : { item: child.item }
+  const step = stepAt(run, child.node)
+  const item = step.spec.type === 'child' ? {} : { item: child.item }
   maybeTellParent(ctx, run)
   ctx.emit('childWrote', {
-    step: outputNameOf(run, node),
-    workflow: node.spec.target,
+    step: outputNameOf(run, step),
+    workflow: step.spec.target,
     id: child.child,
     ...item,
     ...(startedAt !== undefined && { startedAt }),
@@ -65,13 +64,13 @@ export function linkChildOutput(
 }
 
 /** Tells readers to discard what a step has written, if it has written anything. */
-export function maybeResetOutput(ctx: RunContext, run: RunState, node: WorkerNode): void {
-  if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
+export function maybeResetOutput(ctx: RunContext, run: RunState, step: WorkerStep): void {
+  if (step.writer !== undefined) ctx.emit('outputReset', resetOf(run, step))
 }
 
 /** Resets the output of the steps that have started again, or that a restart has made pending or skipped. */
 export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
-  for (const node of indexOf(run).members('withStaleOutput')) maybeResetOutput(ctx, run, node)
+  for (const step of indexOf(run).members('withStaleOutput')) maybeResetOutput(ctx, run, step)
 }
 
 /**

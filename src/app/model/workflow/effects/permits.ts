@@ -10,10 +10,10 @@
  * messages.
  */
 
+import type { Outcome } from '../../entity/calls/outcome.js'
+import type { CommandCall, FieldsOf } from '../../entity/calls/typed-commands.js'
 import { HandlerContext } from '../../entity/context.js'
-import type { Outcome } from '../../entity/outcome.js'
 import type { PendingMessage } from '../../entity/rows.js'
-import type { CommandCall, FieldsOf } from '../../entity/typed-commands.js'
 import { PRIORITY_DEFAULT } from '../../limit/priority.js'
 import {
   type AcquireReply,
@@ -24,7 +24,6 @@ import {
   type Release,
 } from '../../limit/protocol.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
-import { indexOf } from '../state/node-index.js'
 import { type Holder, permitIndexOf, WHOLE_RUN } from '../state/permit-index.js'
 import {
   awaitedLimitOf,
@@ -39,7 +38,8 @@ import {
   tagOf,
   waitersOf,
 } from '../state/permit-state.js'
-import { nodeAt, type Permit, type RunEntityState, type RunState } from '../state/run.js'
+import { type Permit, type RunEntityState, type RunState, stepAt } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 import { definiteFailure } from './outgoing.js'
 
 type WaitFailure = Parameters<typeof definiteFailure>[0]
@@ -55,20 +55,20 @@ export function syncPermits(ctx: RunContext, run: RunState): void {
   if (!usesLimits(run)) return
   const index = permitIndexOf(run)
   const changed = index.changedHolders()
-  const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
+  const obsolete = changed.flatMap((step) => index.of(step)).filter((permit) => !isNeeded(run, permit))
   // Each waiter asks for one limit at a time, so it may ask only if none of its requests is still unanswered or queued.
-  const readyToRequest = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
+  const readyToRequest = changed.filter((step) => isWaiter(run, step) && hasAllGrants(run, step))
   for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
-  for (const node of readyToRequest.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
+  for (const step of readyToRequest.slice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, step, nextLimitOf(run, step)!)
   index.clearChanges()
   // Whatever was left out stays marked for a later commit.
   for (const permit of obsolete.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(permit.node)
-  for (const node of readyToRequest.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(node)
+  for (const step of readyToRequest.slice(MESSAGES_PER_COMMIT_MAX)) index.markChanged(step)
 }
 
 /** Records that the work has begun. The limiters count that toward their rates. */
-export function recordStart(ctx: RunContext, run: RunState, node: Holder): void {
-  for (const permit of unreportedStarts(run, node)) {
+export function recordStart(ctx: RunContext, run: RunState, step: Holder): void {
+  for (const permit of unreportedStarts(run, step)) {
     ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
     // A permit for a concurrency limit is held until the work ends, so the start needs a message of its own. A permit
     // that is only for a rate is no longer needed. It is about to be released, and the release reports the start.
@@ -77,8 +77,8 @@ export function recordStart(ctx: RunContext, run: RunState, node: Holder): void 
 }
 
 /** Returns the permits whose limiters have a rate, and have not been told that the work has begun. */
-export function unreportedStarts(run: RunState, node: Holder): Permit[] {
-  return neededPermitsOf(run, node).filter(({ grant, hasStarted }) => grant?.hasRate && !hasStarted)
+export function unreportedStarts(run: RunState, step: Holder): Permit[] {
+  return neededPermitsOf(run, step).filter(({ grant, hasStarted }) => grant?.hasRate && !hasStarted)
 }
 
 /** The command with which a limiter grants a permit. Returns whether the run still wants it. */
@@ -141,8 +141,8 @@ function usesLimits(run: RunState): boolean {
 }
 
 /** Whether every permit that the holder has requested so far is granted. It may still need others. */
-function hasAllGrants(run: RunState, node: Holder): boolean {
-  return neededPermitsOf(run, node).every(({ grant }) => grant !== undefined)
+function hasAllGrants(run: RunState, step: Holder): boolean {
+  return neededPermitsOf(run, step).every(({ grant }) => grant !== undefined)
 }
 
 function request(ctx: RunContext, run: RunState, node: Holder, { id, spec }: NeededLimit): void {
@@ -150,7 +150,7 @@ function request(ctx: RunContext, run: RunState, node: Holder, { id, spec }: Nee
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== WHOLE_RUN && { node }) })
   // The limiter uses `declaredAt` to tell newer settings from older ones. For a function's step, the settings come from
   // the code that requested the step. That code may be newer than the run.
-  const askedAt = node === WHOLE_RUN ? undefined : nodeAt(run, node).asked?.at
+  const askedAt = node === WHOLE_RUN ? undefined : stepAt(run, node).asked?.at
   const declaredAt = askedAt ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
   send(ctx, id, limiterCommands.acquire({ tag: tagOf(run, run.permits!.at(-1)!), request: details }))
@@ -175,8 +175,8 @@ function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome)
 /** Fails the steps that wait for this limit, or cancels the run if it does so as a whole. */
 export function failWaiters(ctx: RunContext, limit: string, failure: WaitFailure): void {
   const run = requireRun(ctx)
-  const waiters = waitersOf(run).filter((node) => awaitedLimitOf(run, node) === limit)
-  for (const node of waiters.slice(0, MESSAGES_PER_COMMIT_MAX)) failWaiter(ctx, node, failure)
+  const waiters = waitersOf(run).filter((step) => awaitedLimitOf(run, step) === limit)
+  for (const waiter of waiters.slice(0, MESSAGES_PER_COMMIT_MAX)) failWaiter(ctx, waiter, failure)
 }
 
 function failWaiter(ctx: RunContext, node: Holder, failure: WaitFailure): void {

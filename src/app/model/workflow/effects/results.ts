@@ -8,13 +8,13 @@
 
 import { processWide } from '../../../../common/base/process-wide.js'
 import { HandlerContext } from '../../entity/context.js'
-import { decode, encode } from '../../entity/values.js'
+import { decode, encode } from '../../entity/values/values.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { type JournalId, journalKeys } from '../rows/journal.js'
 import { isLargeValue } from '../rows/large-values.js'
-import { type ActionNode, NO_VALUE, type NodeState, type SizedValue } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
 import { asFunctionRun, type FunctionRun, isFunctionRun, type RunState } from '../state/run.js'
+import { type ActionStep, NO_VALUE, type SizedValue, type StepState } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import type { StepResult } from '../steps/action.js'
 
 /**
@@ -34,7 +34,7 @@ export interface EncodedResult {
   readonly isReference?: true
 }
 
-const cachedRows = processWide('cachedResultRows', new WeakMap<NodeState, Uint8Array>())
+const cachedRows = processWide('cachedResultRows', new WeakMap<StepState, Uint8Array>())
 
 export function encodedResultOf({ value, bytes }: SizedValue): EncodedResult {
   return { encoded: encode([value]), bytes, ...(isLargeValue(value) && { isReference: true }) }
@@ -47,27 +47,27 @@ export function decodeResult(encoded: Uint8Array): unknown {
 /** Writes a result to the journal if it belongs there. Returns what its event must carry. */
 export function placeResult(
   ctx: RunContext,
-  node: ActionNode,
+  step: ActionStep,
   { encoded, bytes, isReference }: EncodedResult,
 ): StepResult {
   const run = requireRun(ctx)
-  if (isReference || !getsRow(run, node, bytes)) return { value: decodeResult(encoded), bytes }
-  writeResultRow(ctx, asFunctionRun(run), node, encoded)
-  if (indexOf(run).total('spilledReadyBytes') + bytes <= CACHED_BYTES_MAX) cachedRows.set(node, encoded)
+  if (isReference || !getsRow(run, step, bytes)) return { value: decodeResult(encoded), bytes }
+  writeResultRow(ctx, asFunctionRun(run), step, encoded)
+  if (indexOf(run).total('spilledReadyBytes') + bytes <= CACHED_BYTES_MAX) cachedRows.set(step, encoded)
   return { ...NO_VALUE, spilledBytes: bytes }
 }
 
 /** Like `placeResult`, for the reply of an entity or a child. */
-export function placeValue(ctx: RunContext, node: ActionNode, result: SizedValue): StepResult {
-  return getsRow(requireRun(ctx), node, result.bytes) ? placeResult(ctx, node, encodedResultOf(result)) : result
+export function placeValue(ctx: RunContext, step: ActionStep, result: SizedValue): StepResult {
+  return getsRow(requireRun(ctx), step, result.bytes) ? placeResult(ctx, step, encodedResultOf(result)) : result
 }
 
-export function writeResultRow(ctx: RunContext, run: FunctionRun, { number }: NodeState, encoded: Uint8Array): void {
+export function writeResultRow(ctx: RunContext, run: FunctionRun, { number }: StepState, encoded: Uint8Array): void {
   HandlerContext.senderOf(ctx).write({ key: journalKeys.value(journalOf(ctx, run), number), value: encoded })
 }
 
-export function cachedRowOf(node: NodeState): Uint8Array | undefined {
-  return cachedRows.get(node)
+export function cachedRowOf(step: StepState): Uint8Array | undefined {
+  return cachedRows.get(step)
 }
 
 export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
@@ -78,7 +78,7 @@ export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
  * Whether a result goes into a row of the journal. It stays in the state if a compensation (a step that undoes this
  * one) will need it, or if it belongs to a map, which collects its results there.
  */
-function getsRow(run: RunState, node: ActionNode, bytes: number): boolean {
-  if (!isFunctionRun(run) || run.stop !== undefined || node.spec.compensates !== undefined) return false
-  return bytes > SMALL_RESULT_BYTES_MAX && !node.isCompensated && node.spec.type !== 'map'
+function getsRow(run: RunState, step: ActionStep, bytes: number): boolean {
+  if (!isFunctionRun(run) || run.stop !== undefined || step.spec.compensates !== undefined) return false
+  return bytes > SMALL_RESULT_BYTES_MAX && !step.isCompensated && step.spec.type !== 'map'
 }

@@ -6,11 +6,11 @@
  * not overtake the ones that are passed on.
  */
 
+import { command, defineCommands } from '../../entity/calls/typed-commands.js'
 import { HandlerContext } from '../../entity/context.js'
-import { command, defineCommands } from '../../entity/typed-commands.js'
 import type { RunContext } from '../reducers/context.js'
-import { indexOf } from '../state/node-index.js'
 import { isFinished, type RunState } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 import { divideUnreadSignals } from '../state/unread-signals.js'
 
 export const successorCommands = defineCommands({

@@ -4,13 +4,13 @@
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'
-import { isEqualValue } from '../../entity/equality.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import { isTask, type TaskDefinition } from '../api/task.js'
 import type { ContinuedEvent } from '../reducers/function-reducers.js'
 import { nextMatch } from '../reducers/inbox.js'
 import { isLargeValue } from '../rows/large-values.js'
 import { parseForOtherVersion, parseMessage, parseValue } from '../state/parsing.js'
-import { type FunctionRun, functionNodeOf, isFinished, type QueuedSignal } from '../state/run.js'
+import { type FunctionRun, isFinished, mainStepOf, type QueuedSignal } from '../state/run.js'
 import { checkedHashOf } from '../state/value-hash.js'
 
 type Code = Omit<ContinuedEvent, 'at'>
@@ -21,7 +21,7 @@ export function codeForNextRound(hosted: EntityDefinition, run: FunctionRun): Co
   if (canMigrate(hosted, run) && findUnfitMessage(hosted, run) === undefined)
     return { version: hosted.workflowVersion, target: hosted.id, inputVersion: version }
   const hasMovedBefore = run.function.inputVersion !== undefined
-  return { version, target: functionNodeOf(run).spec.target, ...(hasMovedBefore && { inputVersion: version }) }
+  return { version, target: mainStepOf(run).spec.target, ...(hasMovedBefore && { inputVersion: version }) }
 }
 
 /** Returns a warning if only its inbox keeps the run from a newer version. */
@@ -42,7 +42,7 @@ export function heldBackWarning(hosted: EntityDefinition, run: FunctionRun): str
 export function versionChangeOf(hosted: EntityDefinition, run: FunctionRun): Code | null {
   const { round, entries, phase, job, inputVersion = run.version } = run.function
   if (entries > 0 || job !== undefined || phase.name !== 'active' || isFinished(run.status)) return null
-  const { failures, hasNoWorker } = functionNodeOf(run)
+  const { failures, hasNoWorker } = mainStepOf(run)
   if ((failures === 0 && !hasNoWorker) || !isFunction(hosted) || hosted.workflowVersion === run.version) return null
   const { workflowVersion: version, id: target, inputMigrations, runSchemas } = hosted
   if (round > 0 ? !inputMigrations.accepts(inputVersion) : version > run.version || run.parent !== undefined)

@@ -7,7 +7,7 @@
  * compares the names of `PaymentError` and its superclasses with the end of the stored list.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { RejectedError } from '../../entity/outcome.js'
+import { RejectedError } from '../../entity/calls/outcome.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../api/task.js'
 
 /** The classes that every process has. */

@@ -2,14 +2,11 @@
  * Records what a `catch` block may ask of an error, apart from its name, message and causes: its classes, its fields
  * and its *markers*. A marker is a property `[Symbol.for(name)]: true`, by which some libraries recognize their own
  * errors.
- *
- * A *failure* is the stored form of a thrown error, with its causes and its *members* (the `errors` of an
- * `AggregateError`).
  */
 
-import { propertyOf } from '../../entity/error-tree.js'
-import { maskSecrets, withoutSecrets } from '../../entity/masking.js'
-import { decode, encodeStrictly } from '../../entity/values.js'
+import { propertyOf } from '../../entity/calls/error-tree.js'
+import { maskSecrets, withoutSecrets } from '../../entity/calls/masking.js'
+import { decode, encodeStrictly } from '../../entity/values/values.js'
 import type { TaskFailure } from '../api/types.js'
 import { classNamesOf, impliedClassNames } from './error-classes.js'
 

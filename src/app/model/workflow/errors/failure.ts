@@ -4,10 +4,10 @@
  * `AggregateError`.
  */
 
-import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/error-tree.js'
-import { maskSecrets } from '../../entity/masking.js'
-import { ownTextOf } from '../../entity/outcome.js'
-import { encode } from '../../entity/values.js'
+import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/calls/error-tree.js'
+import { maskSecrets } from '../../entity/calls/masking.js'
+import { ownTextOf } from '../../entity/calls/outcome.js'
+import { encode } from '../../entity/values/values.js'
 import type { StepError, TaskFailure } from '../api/types.js'
 import { ErrorDetailsRecorder } from './error-details.js'
 

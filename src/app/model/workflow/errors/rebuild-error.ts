@@ -3,8 +3,8 @@
  * original.
  */
 
-import { isRecord } from '../../entity/equality.js'
-import { cloneValue } from '../../entity/values.js'
+import { isRecord } from '../../entity/values/equality.js'
+import { cloneValue } from '../../entity/values/values.js'
 import type { TaskFailure } from '../api/types.js'
 import { impliedClassNames, setClassNames } from './error-classes.js'
 import { OMITTED_FIELDS } from './error-details.js'

@@ -1,9 +1,9 @@
 /**
  * The builder `w`, with which the user's function describes the graph of a run. Nothing runs here. Each call such as
- * `w.run` appends a node, and returns a `Ref`, a placeholder for that node's future value. Passing a `Ref` to another
+ * `w.run` appends a step, and returns a `Ref`, a placeholder for that step's future value. Passing a `Ref` to another
  * step makes an edge between the two.
  *
- * Workflow functions reuse `stepBuilder` and `compensationBuilder` with their own `AddNode`.
+ * Workflow functions reuse `stepBuilder` and `compensationBuilder` with their own `AddStep`.
  */
 
 import {
@@ -18,7 +18,7 @@ import type { Duration } from '../../../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../../entity/definition.js'
 import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
 import { expectUnshared, type Owner } from '../../entity/isolation/shared-objects.js'
-import { decode } from '../../entity/values.js'
+import { decode } from '../../entity/values/values.js'
 import type { CompensationOptions, MapOptions, WaitForSignalOptions } from '../api/builder-types.js'
 import { expectLabels } from '../api/labels.js'
 import { expectIdReuse } from '../api/start-options.js'
@@ -30,10 +30,10 @@ import {
   type Edge,
   type Graph,
   invalid,
-  NODES_MAX,
-  type NodeInput,
-  type NodeSpec,
   type RunSettings,
+  STEPS_MAX,
+  type StepInput,
+  type StepSpec,
   tooMany,
 } from './graph.js'
 
@@ -41,16 +41,16 @@ export const ASYNC_ADVICE =
   'it must build the graph synchronously: await inside tasks, or define async code with workflow()'
 const MAP_CONCURRENCY = { default: 100, max: 1_000 }
 
-/** Adds a node, whose inputs are `Ref`s or plain values. */
-export type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => unknown
+/** Adds a step, whose inputs are `Ref`s or plain values. */
+export type AddStep = (spec: Omit<StepSpec, 'inputs'>, ...inputs: unknown[]) => unknown
 
 class Ref {
-  /** The nodes of the graph that the `Ref` belongs to, by which a `Ref` of another run is recognized. */
-  readonly nodes: readonly NodeSpec[]
+  /** The steps of the graph that the `Ref` belongs to, by which a `Ref` of another run is recognized. */
+  readonly nodes: readonly StepSpec[]
   readonly edge: Edge
 
-  constructor(nodes: readonly NodeSpec[], edge: Edge) {
-    this.nodes = nodes
+  constructor(steps: readonly StepSpec[], edge: Edge) {
+    this.nodes = steps
     this.edge = edge
     // `{ ...ref }` would otherwise copy the fields above, in place of those of the result.
     Object.defineProperty(this, 'value', { enumerable: true, get: refuseValue })
@@ -78,7 +78,7 @@ function refuseValue(): never {
  * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
  */
 export function buildGraph(build: Handler, settings: RunSettings, input: unknown): Graph {
-  const nodes: NodeSpec[] = []
+  const nodes: StepSpec[] = []
   const edgeOf = (ref: unknown): Edge => {
     if (!(ref instanceof Ref))
       throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
@@ -94,14 +94,14 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     copiedBytes += bytes
     if (copiedBytes > COLLECTED_BYTES_MAX) throw exceedsLimit('the graph', copiedBytes, COLLECTED_BYTES_MAX)
   }
-  const inputOf = (value: unknown): NodeInput =>
+  const inputOf = (value: unknown): StepInput =>
     value instanceof Ref
       ? edgeOf(value)
       : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner, onCopied) }
   let hasReturned = false
-  const add: AddNode = (spec, ...inputs) => {
+  const add: AddStep = (spec, ...inputs) => {
     if (hasReturned) throw invalid('the builder was used after its function returned; add all steps at once')
-    if (nodes.length === NODES_MAX) throw tooMany()
+    if (nodes.length === STEPS_MAX) throw tooMany()
     nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
     return new Ref(nodes, { node: nodes.length - 1 })
   }
@@ -154,15 +154,15 @@ export function copyIntoRun(what: string, value: unknown, owner?: Owner, onCopie
  * Requires an explicit `onTimeout` in a graph that has compensations. The default, which skips the step, is not safe
  * there: an order that is never confirmed would complete, and keep the payment.
  */
-function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
-  const signal = nodes.find(({ type, ms, onTimeout }) => type === 'signal' && ms !== undefined && !onTimeout)
-  if (signal === undefined || nodes.every(({ compensates }) => compensates === undefined)) return
+function expectTimeoutPolicies(steps: readonly StepSpec[]): void {
+  const signal = steps.find(({ type, ms, onTimeout }) => type === 'signal' && ms !== undefined && !onTimeout)
+  if (signal === undefined || steps.every(({ compensates }) => compensates === undefined)) return
   const advice = "add onTimeout: 'fail' to undo the run, or onTimeout: 'skip' to go on without undoing anything"
   throw invalid(`the signal ${signal.target} can time out in a workflow that has compensations; ${advice}`)
 }
 
 /** Returns the methods that add steps. `self` is the builder's name in error messages, such as `w` or `ctx`. */
-export function stepBuilder(add: AddNode, self = 'w') {
+export function stepBuilder(add: AddStep, self = 'w') {
   return {
     run(task: unknown, ...inputs: unknown[]) {
       if (!isTask(task)) throw invalidArgument(`the first argument of ${self}.run`, task, 'a task defined with task()')
@@ -211,16 +211,16 @@ export function stepBuilder(add: AddNode, self = 'w') {
 
 /** Returns the methods that add a compensation for `step`, whose index is `compensates`. */
 export function compensationBuilder(
-  addNode: AddNode,
-  { step, compensates, options }: { step: NodeSpec; compensates: number; options: CompensationOptions },
+  addStep: AddStep,
+  { step, compensates, options }: { step: StepSpec; compensates: number; options: CompensationOptions },
   self = 'w',
 ) {
   expectOptions(options, { onUnknown: 'a string or undefined' })
   const { onUnknown } = options
   if (![undefined, 'wait', 'run', 'skip'].includes(onUnknown))
     throw invalidArgument('onUnknown', onUnknown, "'wait', 'run' or 'skip'")
-  const add: AddNode = (spec, ...inputs) =>
-    void addNode({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs)
+  const add: AddStep = (spec, ...inputs) =>
+    void addStep({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs)
   const { run, call, child } = stepBuilder(add, self)
   const each = (workflow: unknown, ...extra: unknown[]) => {
     expectNoExtraArguments('each', extra, 'the input of each child is an item of the map')
@@ -231,7 +231,7 @@ export function compensationBuilder(
   return { run, call, child, each }
 }
 
-function childSpecOf(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId' | 'labels'> {
+function childSpecOf(options: ChildRunOptions): Pick<StepSpec, 'childId' | 'reuseId' | 'labels'> {
   expectOptions(options, {
     id: 'a string or undefined',
     reuseId: 'a string or undefined',
@@ -242,7 +242,7 @@ function childSpecOf(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reus
   return { ...chosenId(options), ...(labels && { labels: { ...labels } }) }
 }
 
-function chosenId({ id, reuseId }: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId'> {
+function chosenId({ id, reuseId }: ChildRunOptions): Pick<StepSpec, 'childId' | 'reuseId'> {
   if (id === undefined && reuseId === undefined) return {}
   if (id === undefined || id.startsWith(CHILD_ID_PREFIX))
     throw invalidArgument('the id of the child', id, `an id that does not start with ${CHILD_ID_PREFIX}`)
@@ -251,7 +251,7 @@ function chosenId({ id, reuseId }: ChildRunOptions): Pick<NodeSpec, 'childId' | 
   return { childId: id, ...(reuseId && { reuseId }) }
 }
 
-function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {
+function childWorkflow(value: unknown): Pick<StepSpec, 'target' | 'version'> {
   const definition = value as EntityDefinition | null
   if (definition?.category === 'workflow') return { target: definition.type, version: definition.workflowVersion! }
   throw invalidArgument('the child workflow', value, 'the result of workflow(), graph() or fn()')

@@ -1,8 +1,8 @@
 /**
  * The stored form of a run's graph, and its validation.
  *
- * A *graph* lists the steps of a run, its nodes, with their inputs. An input is a plain value, or an *edge* to the node
- * that supplies the value. A *restart input* is a node whose value an operator sets in order to run one task again.
+ * A *graph* lists the steps of a run, with their inputs. An input is a plain value, or an *edge* to the step that
+ * supplies the value.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -10,22 +10,22 @@ import { expectName } from '../../entity/definition.js'
 import type { LimitSpec } from '../../limit/protocol.js'
 import type { IdReuse, Labels, StepType } from '../api/types.js'
 
-export const NODES_MAX = 1_000
+export const STEPS_MAX = 1_000
 /** The limit on the items of a map, and on the total concurrency of a run's maps. */
 export const CHILDREN_MAX = 10_000
 /** Begins the generated ids of child runs. Only `startChild` accepts such an id, so no caller can take the place of a child. */
 export const CHILD_ID_PREFIX = '$'
 
 /**
- * How often a task may take the same node as an argument. Each is a copy, and all must fit into one message to a
+ * How often a task may take the same step as an argument. Each is a copy, and all must fit into one message to a
  * worker.
  */
 const REPEATS_MAX = 8
 const ACTIONS = 'a task, command, child or map'
 
-/** A dependency on another node. */
+/** A dependency on another step. */
 export interface Edge {
-  /** The index of that node in the graph. */
+  /** The index of that step in the graph. */
   readonly node: number
   /** Set by `w.optional`: the dependency may be skipped. */
   readonly optional?: true
@@ -33,10 +33,10 @@ export interface Edge {
   readonly after?: true
 }
 
-export type NodeInput = Edge | { readonly value: unknown }
+export type StepInput = Edge | { readonly value: unknown }
 
 /** What a step is to do. Which of the optional fields it has depends on its `type`. */
-export interface NodeSpec {
+export interface StepSpec {
   readonly type: Exclude<StepType, 'function'>
   /**
    * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
@@ -46,7 +46,7 @@ export interface NodeSpec {
   /** The version of the workflow of a step's child runs. */
   readonly version?: number
   /** The first input of a command is the entity's id. */
-  readonly inputs: readonly NodeInput[]
+  readonly inputs: readonly StepInput[]
   /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
   /** The wait does not end before this time, which was given as a Date. */
@@ -81,7 +81,7 @@ export interface NodeSpec {
   readonly earlierOccurrences?: readonly number[]
   /**
    * Set for a *compensation*, a step that undoes another step and starts only if the run fails or is cancelled. This is
-   * the index of the node that it undoes.
+   * the index of the step that it undoes.
    */
   readonly compensates?: number
   /** The concurrency and rate limits that must admit each attempt. */
@@ -100,30 +100,30 @@ export interface RunSettings {
 }
 
 export interface Graph extends RunSettings {
-  /** In topological order: every node comes after its inputs, so there are no cycles. */
-  readonly nodes: readonly NodeSpec[]
-  readonly result: NodeInput
-  /** The only node is a workflow function, which adds the others. */
+  /** In topological order: every step comes after its inputs, so there are no cycles. */
+  readonly nodes: readonly StepSpec[]
+  readonly result: StepInput
+  /** The only step is a workflow function, which adds the others. */
   readonly isFunction?: true
 }
 
 /**
  * Validates a graph, which may have come from another process.
  *
- * @throws HoldfastError `INVALID_ARGUMENT`, naming the invalid node.
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the invalid step.
  */
 export function checkGraph({ nodes, result }: Graph): void {
-  if (nodes.length > NODES_MAX) throw tooMany()
+  if (nodes.length > STEPS_MAX) throw tooMany()
   const taskByRestartInput = new Map<number, string>()
-  const names = nodeNames(nodes)
-  const sourceOf = (name: string, { node }: Edge): NodeSpec => {
+  const names = stepNames(nodes)
+  const sourceOf = (name: string, { node }: Edge): StepSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
     throw invalid(`${name} has an input that is not in the graph`)
   }
   for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
     const name = names[index]!
     if (type === 'signal' || type === 'restartInput') expectName('the name of a signal or restarted input', target)
-    // `nodeNames` adds a suffix to a name that is used again, so a name that differs from its target is a duplicate.
+    // `stepNames` adds a suffix to a name that is used again, so a name that differs from its target is a duplicate.
     if (name !== target && (type === 'signal' || type === 'restartInput')) {
       throw invalid(`the name ${target} is used twice; each signal and restart input needs a unique name`)
     }
@@ -150,7 +150,7 @@ export function checkGraph({ nodes, result }: Graph): void {
       taskByRestartInput.set(ownRestartInput, name)
     }
   }
-  const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
+  const concurrency = nodes.reduce((sum, step) => sum + (step.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
   if (isEdge(result)) sourceOf('the result', result)
@@ -158,7 +158,7 @@ export function checkGraph({ nodes, result }: Graph): void {
   if (unused !== undefined) throw invalid(`the restart input ${unused.target} belongs to no task; pass it to one`)
 }
 
-function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {
+function checkRepeats(name: string, inputs: readonly StepInput[], names: readonly string[]): void {
   const uses = new Uint8Array(names.length)
   for (const { node, after } of inputs.filter(isEdge)) {
     if (after) continue
@@ -169,10 +169,10 @@ function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonl
   }
 }
 
-/** Gives each node a unique name: `price`, `price#2` and so on. */
-export function nodeNames(nodes: readonly NodeSpec[]): string[] {
+/** Gives each step a unique name: `price`, `price#2` and so on. */
+export function stepNames(steps: readonly StepSpec[]): string[] {
   const uses = new Map<string, number>()
-  return nodes.map(({ type, target, command }) => {
+  return steps.map(({ type, target, command }) => {
     const fullName = command === undefined ? target : `${target}.${command}`
     const name = type === 'task' ? target.slice(0, target.lastIndexOf('@')) : fullName
     const use = (uses.get(name) ?? 0) + 1
@@ -181,21 +181,21 @@ export function nodeNames(nodes: readonly NodeSpec[]): string[] {
   })
 }
 
-/** Whether a node does work, and so can fail and be compensated. */
-export function isAction(spec: NodeSpec): boolean {
+/** Whether a step does work, and so can fail and be compensated. */
+export function isAction(spec: StepSpec): boolean {
   return spec.type === 'task' || spec.type === 'step' || spec.type === 'command' || hasChildren(spec)
 }
 
-export function hasChildren({ type }: NodeSpec): boolean {
+export function hasChildren({ type }: StepSpec): boolean {
   return type === 'child' || type === 'map'
 }
 
-export function isEdge(input: NodeInput): input is Edge {
+export function isEdge(input: StepInput): input is Edge {
   return 'node' in input
 }
 
 export function tooMany(): HoldfastError {
-  return invalid(`the graph has more than ${NODES_MAX} nodes; use w.map or w.child`)
+  return invalid(`the graph has more than ${STEPS_MAX} nodes; use w.map or w.child`)
 }
 
 export function invalid(message: string): HoldfastError {

@@ -9,8 +9,8 @@
  * without getting a new version itself. The child is then *refused*, and its parent waits. Substituting version 1 of
  * the task would be wrong too, because the changed workflow passes the arguments of version 2.
  */
-import { RejectedError } from '../../entity/outcome.js'
-import { hasChildren, type NodeSpec } from './graph.js'
+import { RejectedError } from '../../entity/calls/outcome.js'
+import { hasChildren, type StepSpec } from './graph.js'
 
 /** The highest version of each task and workflow in some set, under keys such as `task charge`. */
 export type Versions = Readonly<Record<string, number>>
@@ -37,20 +37,20 @@ export function taskVersions(ids: Iterable<string>): Versions {
 }
 
 /** Returns the versions of the tasks and child workflows of a graph. */
-function versionsIn(nodes: readonly NodeSpec[]): Versions {
-  const taskIds = nodes.filter(({ type }) => type === 'task').map(({ target }) => target)
-  const workflows = nodes.flatMap(({ target, version }) => (version ? [{ [workflowKey(target)]: version }] : []))
+function versionsIn(steps: readonly StepSpec[]): Versions {
+  const taskIds = steps.filter(({ type }) => type === 'task').map(({ target }) => target)
+  const workflows = steps.flatMap(({ target, version }) => (version ? [{ [workflowKey(target)]: version }] : []))
   return highestVersions([taskVersions(taskIds), ...workflows])
 }
 
 /** Returns the versions that a new run passes on to its children, or undefined if it can have none. */
 export function versionsToPin(
-  nodes: readonly NodeSpec[],
+  steps: readonly StepSpec[],
   hosted: () => Versions,
   inherited?: Versions,
 ): Versions | undefined {
-  if (!nodes.some(hasChildren)) return undefined
-  const taskIds = nodes.filter(({ type }) => type === 'task').map(({ target }) => target)
+  if (!steps.some(hasChildren)) return undefined
+  const taskIds = steps.filter(({ type }) => type === 'task').map(({ target }) => target)
   return { ...highestVersions([hosted(), taskVersions(taskIds)]), ...inherited }
 }
 
@@ -66,8 +66,8 @@ export function applicablePins(workflow: string, pins: VersionPins): VersionPins
 }
 
 /** @throws RejectedError `VERSION_CHANGED` if a child's graph does not use the versions that its parent requires. */
-export function expectPinnedVersions(nodes: readonly NodeSpec[], pins: VersionPins, hosted: () => Versions): void {
-  for (const [key, version] of Object.entries(versionsIn(nodes))) {
+export function expectPinnedVersions(steps: readonly StepSpec[], pins: VersionPins, hosted: () => Versions): void {
+  for (const [key, version] of Object.entries(versionsIn(steps))) {
     const atStart = pins.atStart?.[key]
     if (atStart === undefined || version === atStart) continue
     // A higher version than the pinned one always means new code. A lower one may be deliberate, because a workflow can

@@ -10,13 +10,13 @@
  */
 
 import { HandlerContext } from '../../entity/context.js'
-import { decode } from '../../entity/values.js'
+import { decode } from '../../entity/values/values.js'
 import { withEffects } from '../effects/effects.js'
 import { heldBackWarning } from '../effects/version-changes.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
-import { indexOf } from '../state/node-index.js'
 import { asFunctionRun, type FunctionRun, isFunctionRun, type RunState } from '../state/run.js'
-import { isActionNode } from '../state/status.js'
+import { isActionStep } from '../state/status.js'
+import { indexOf } from '../state/step-index.js'
 import { hasWork } from '../steps/function-steps.js'
 import type { FaultReport, FunctionReport } from './function-protocol.js'
 import { isCurrentJob, type JobReport, recordReport, reportToRecord } from './jobs.js'
@@ -125,18 +125,18 @@ function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault 
 function maybeBlameStep(
   ctx: RunContext,
   run: FunctionRun,
-  { step, withdraws }: NonNullable<FaultReport['uncaught']>,
+  { step: name, withdraws }: NonNullable<FaultReport['uncaught']>,
 ): boolean {
-  const node = indexOf(run).named(step)
+  const step = indexOf(run).named(name)
   const isWithdrawn = withdraws !== undefined
   // The step must be where the job believes it to be: 'delivered' if the turn with its failure was committed, and
-  // otherwise still 'ready' for delivery. It must also be a step that does work. After a restart, the node may be only
+  // otherwise still 'ready' for delivery. It must also be a step that does work. After a restart, the step may be only
   // a stand-in for a step that has left the state, and a stand-in cannot be retried.
   const expectedDelivery = isWithdrawn ? 'delivered' : 'ready'
-  const canBeRetried = isActionNode(node) && node.delivery === expectedDelivery
+  const canBeRetried = isActionStep(step) && step.delivery === expectedDelivery
   if (!canBeRetried || run.stop !== undefined) return false
   withEffects(ctx, () => {
-    ctx.emit('uncaught', { at: ctx.nowMs, node: node.number, ...(isWithdrawn && { isWithdrawn }) })
+    ctx.emit('uncaught', { at: ctx.nowMs, node: step.number, ...(isWithdrawn && { isWithdrawn }) })
     if (isWithdrawn) appendEntries(ctx, run, [{ withdraws }])
     ctx.emit('jobEnded', { at: ctx.nowMs })
   })

@@ -6,7 +6,7 @@
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import { unreportedStarts } from '../effects/permits.js'
 import { cachedRowOf } from '../effects/results.js'
 import { codeForNextRound } from '../effects/version-changes.js'
@@ -21,10 +21,10 @@ import {
 } from '../reducers/inbox.js'
 import type { StoredOutcome } from '../rows/journal.js'
 import { roundCauseOf, stepKeysOf } from '../state/causes.js'
-import type { NodeState, WorkerNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
-import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type RunState } from '../state/run.js'
-import { isActionNode, isSettled } from '../state/status.js'
+import { type FunctionRun, inputValues, isFinished, mainStepOf, type RunState, stepAt } from '../state/run.js'
+import { isActionStep, isSettled } from '../state/status.js'
+import type { StepState, WorkerStep } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import { outcomeOf } from '../steps/compensation.js'
 import { stepErrorOf } from '../steps/errors.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
@@ -68,11 +68,11 @@ export function functionStartOf(run: FunctionRun, claimId: string, hosted: Entit
 }
 
 /**
- * Returns the input of the function's current round. It is the run's input, unless the function's own node has another.
- * That is so if a schema has parsed the input, or if the function has continued as new.
+ * Returns the input of the function's current round. It is the run's input, unless the function's main step has
+ * another. That is so if a schema has parsed the input, or if the function has continued as new.
  */
 export function roundInputOf(run: RunState): unknown {
-  const values = inputValues(run, functionNodeOf(run))
+  const values = inputValues(run, mainStepOf(run))
   return values.length === 0 ? run.input : values[0]
 }
 
@@ -86,7 +86,7 @@ function inboxOf(run: FunctionRun): InboxSignal[] {
   const hasNextTurn = ready.length > 0 || needsFirstTurn(run.function)
   if (signals.length === 0 || phase.name !== 'active' || !hasNextTurn) return []
   const index = indexOf(run)
-  const receivers = new Map(index.members('matched').map((node) => [signalFor(run, node), node.number]))
+  const receivers = new Map(index.members('matched').map((step) => [signalFor(run, step), step.number]))
   const timeouts = undeliveredTimeouts(run)
   const inbox = acknowledgedSignalsOf(run).map((signal) => {
     const { name, value, bytes, origin } = signal
@@ -116,7 +116,7 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
     ready: readyOutcomes(run),
     attempts: indexOf(run)
       .members('runningInline')
-      .map((node) => attemptOf(run, node)),
+      .map((step) => attemptOf(run, step)),
     listeners: listenersOf(run),
     isUnwinding: unwinding !== undefined,
     inbox: inboxOf(run),
@@ -126,13 +126,13 @@ export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: s
 }
 
 /** Returns the outcome of a step that has ended, as the function receives it and the journal stores it. */
-export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutcome {
+export function storedOutcomeOf(run: FunctionRun, ended: StepState): StoredOutcome {
   const { name: step, number: node, status, outcomeEntry, spilledBytes, cancelReason } = ended
   // A restart delivers this outcome again, and the job reads it from the journal entry that first had it.
   if (outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: outcomeEntry }
   if (cancelReason !== undefined && status !== 'completed')
     return { step, node, bytes: 0, cancelled: { reason: cancelReason, mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
-  if (isActionNode(ended) && status !== 'completed') {
+  if (isActionStep(ended) && status !== 'completed') {
     const error = { ...stepErrorOf(ended), mayHaveBeenApplied: mayHaveBeenApplied(ended) }
     return { step, node, bytes: 0, error, ...(ended.wholeFailure === 'spilled' && { isSpilled: true }) }
   }
@@ -152,33 +152,33 @@ export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutco
   }
 }
 
-function mayHaveBeenApplied(node: NodeState): boolean {
-  return isActionNode(node) && (!isSettled(node) || outcomeOf(node).status !== 'failed')
+function mayHaveBeenApplied(step: StepState): boolean {
+  return isActionStep(step) && (!isSettled(step) || outcomeOf(step).status !== 'failed')
 }
 
 function readyOutcomes(run: FunctionRun): ReadyOutcome[] {
   return deliverableSteps(run)
     .slice(0, TURNS_PER_REPORT_MAX)
     .map((number) => {
-      const node = nodeAt(run, number)
-      const outcome = storedOutcomeOf(run, node)
+      const step = stepAt(run, number)
+      const outcome = storedOutcomeOf(run, step)
       // Send a spilled value along if it is still in memory, which saves the job a read.
-      const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
+      const encoded = step.outcomeEntry === undefined ? cachedRowOf(step) : undefined
       return encoded === undefined ? outcome : { ...outcome, encoded }
     })
 }
 
-function attemptOf(run: RunState, node: WorkerNode): InlineAttempt {
+function attemptOf(run: RunState, step: WorkerStep): InlineAttempt {
   const { startedAt } = run
-  const { name, jobNumber, execution, failures, deferrals, progress } = node
+  const { name, jobNumber, execution, failures, deferrals, progress } = step
   return {
     name,
-    jobId: { startedAt, node: node.number, jobNumber, execution },
-    keys: stepKeysOf(run, node),
+    jobId: { startedAt, node: step.number, jobNumber, execution },
+    keys: stepKeysOf(run, step),
     attempt: failures + 1,
-    ...(node.spec.limits && unreportedStarts(run, node.number).length > 0 && { reportsStart: true }),
+    ...(step.spec.limits && unreportedStarts(run, step.number).length > 0 && { reportsStart: true }),
     ...(deferrals > 0 && { deferrals }),
-    ...(node.cancelReason && { isCancelled: true }),
+    ...(step.cancelReason && { isCancelled: true }),
     ...(progress && { progress: encode([progress.value]) }),
   }
 }

@@ -17,10 +17,10 @@ import { recordStart, unreportedStarts } from '../effects/permits.js'
 import { decodeResult, type EncodedResult, placeResult } from '../effects/results.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import type { ChunkBatch } from '../rows/output-rows.js'
-import type { Progress, WorkerNode } from '../state/node.js'
-import { actionAt, inputValues, LOSSES_UNTIL_SUSPECT, type RunState, undoneBy, workerNodeAt } from '../state/run.js'
+import { actionAt, inputValues, LOSSES_UNTIL_SUSPECT, type RunState, undoneBy, workerStepAt } from '../state/run.js'
 import { roomError, sizeLimitError } from '../state/sizes.js'
 import { runsOnWorker } from '../state/status.js'
+import type { Progress, WorkerStep } from '../state/step.js'
 import { noWorkerMessage } from '../state/step-problems.js'
 import { outcomeOf } from '../steps/compensation.js'
 import type { AttemptFailure } from '../steps/errors.js'
@@ -96,17 +96,17 @@ function isResult({ type }: JobOutcome): boolean {
 
 /** Whether the run is still waiting for this job. */
 export function isCurrentJob(run: RunState | undefined, jobId: JobId): boolean {
-  const node = nodeOfJob(run, jobId)
-  return node?.status === 'running' && node.jobNumber === jobId.jobNumber
+  const step = stepOfJob(run, jobId)
+  return step?.status === 'running' && step.jobNumber === jobId.jobNumber
 }
 
-export function nodeOfJob(run: RunState | undefined, jobId: Pick<JobId, 'startedAt' | 'node'>): WorkerNode | undefined {
-  const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
-  return runsOnWorker(node) ? node : undefined
+export function stepOfJob(run: RunState | undefined, jobId: Pick<JobId, 'startedAt' | 'node'>): WorkerStep | undefined {
+  const step = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
+  return runsOnWorker(step) ? step : undefined
 }
 
 /** Whether a task was lost so often that it may be crashing its hosts. */
-export function isSuspect({ losses }: WorkerNode): boolean {
+export function isSuspect({ losses }: WorkerStep): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }
 
@@ -114,15 +114,15 @@ export function isSuspect({ losses }: WorkerNode): boolean {
  * Whether a suspect may run at the same time as other suspects. It must run alone once it has been lost while it was
  * the only suspect (`crashes`), or has been lost twice more since it became a suspect.
  */
-export function mayJoinSuspects(node: WorkerNode): boolean {
-  return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
+export function mayJoinSuspects(step: WorkerStep): boolean {
+  return isSuspect(step) && step.crashes === 0 && step.losses < 2 * LOSSES_UNTIL_SUSPECT
 }
 
 /** Returns the arguments of a task's handler. A compensation also gets the outcome of the step that it undoes. */
-export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
-  const { compensates } = node.spec
-  const values = inputValues(run, node)
-  return compensates === undefined ? values : [...values, outcomeOf(undoneBy(run, node))]
+export function argumentsOf(run: RunState, step: WorkerStep): unknown[] {
+  const { compensates } = step.spec
+  const values = inputValues(run, step)
+  return compensates === undefined ? values : [...values, outcomeOf(undoneBy(run, step))]
 }
 
 /**
@@ -133,22 +133,22 @@ export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
  */
 export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
   const { jobId, outcome } = report
-  const node = nodeOfJob(run, jobId)
-  if (run === undefined || node === undefined) return null
+  const step = stepOfJob(run, jobId)
+  if (run === undefined || step === undefined) return null
   // A worker repeats its report if the reply is lost.
-  if (node.notice === outcome.type || node.resultIds?.includes(resultIdOf(report))) return null
+  if (step.notice === outcome.type || step.resultIds?.includes(resultIdOf(report))) return null
   // A transaction has no late results. If it has committed, the run finds that out from its result row.
-  if (node.spec.isTransaction && !isCurrentJob(run, jobId)) return null
-  if (outcome.type === 'late') return node.spec.isTransaction ? null : report
+  if (step.spec.isTransaction && !isCurrentJob(run, jobId)) return null
+  if (outcome.type === 'late') return step.spec.isTransaction ? null : report
   if (outcome.type === 'started' && unreportedStarts(run, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
-  const isUsable = isResult(outcome) ? hasCompleteOutput(node, report, outcome.output) : !isSuperseded
+  const isUsable = isResult(outcome) ? hasCompleteOutput(step, report, outcome.output) : !isSuperseded
   if (isCurrentJob(run, jobId) && isUsable) return report
   if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
   if (outcome.type !== 'completed') return null
   // This very job has completed the step. It was never given to a second worker, or the step would be `isUncertain`. So
   // the report cannot be a second success. It only repeats the first.
-  if (node.jobNumber === jobId.jobNumber && node.status === 'completed' && !node.isUncertain) return null
+  if (step.jobNumber === jobId.jobNumber && step.status === 'completed' && !step.isUncertain) return null
   return {
     ...report,
     outcome: { type: 'late', value: decodeResult(outcome.encoded), error: 'the result is no longer needed' },
@@ -159,12 +159,12 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
 export function recordReport(ctx: RunContext, report: JobReport): void {
   const { jobId, host, durationMs, outcome, progress } = report
   const run = requireRun(ctx)
-  const node = workerNodeAt(run, jobId.node)
+  const step = workerStepAt(run, jobId.node)
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   withEffects(ctx, () => {
     // Reports are retried independently, so an older checkpoint can arrive after a newer one.
-    const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
-    if (isNewer && roomError(run, node, progress.bytes) === null)
+    const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (step.progress?.at ?? 0))
+    if (isNewer && roomError(run, step, progress.bytes) === null)
       ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
     // Record a late result before the outcome. The outcome may start the step's compensation, which must know of that
     // result.
@@ -177,12 +177,12 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
     }
     // The step's output must come from the same call of the handler as its result. So discard what another call has
     // written.
-    if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, node)
-    recordOutcome(ctx, node, report)
+    if (isResult(outcome) && !isWriter(step, report)) maybeResetOutput(ctx, run, step)
+    recordOutcome(ctx, step, report)
   })
 }
 
-function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): void {
+function recordOutcome(ctx: RunContext, step: WorkerStep, report: JobReport): void {
   const { jobId, host, durationMs, outcome } = report
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   switch (outcome.type) {
@@ -192,7 +192,7 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
     case 'started':
       return recordStart(ctx, requireRun(ctx), jobId.node)
     case 'overdue':
-      if (node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
+      if (step.overdueOn === undefined) ctx.emit('overdue', baseEvent)
       return
     case 'suspected':
     case 'interrupted':
@@ -201,8 +201,8 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
     case 'skipped':
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     case 'failed': {
-      const { delayMs = nominalBackoffMs(node.failures, BACKOFF_DEFAULT) } = outcome
-      const dueAt = node.failures + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
+      const { delayMs = nominalBackoffMs(step.failures, BACKOFF_DEFAULT) } = outcome
+      const dueAt = step.failures + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
       const { error, failure, killedHost, isDeferral, isDefinite, isResultLost } = outcome
       return ctx.emit('failed', {
         ...baseEvent,
@@ -217,13 +217,13 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
     }
     case 'completed': {
       const resultId = resultIdOf(report)
-      const sizeError = sizeLimitError(requireRun(ctx), node, outcome.bytes)
+      const sizeError = sizeLimitError(requireRun(ctx), step, outcome.bytes)
       if (sizeError === null) {
         // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
-        const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
+        const event = Object.assign(baseEvent, placeResult(ctx, step, outcome))
         // `resultId` tells a second success from a repeated report of the first. Only an uncertain step, which has had
         // an attempt without a known outcome, can succeed twice. So other steps do not store the id.
-        return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
+        return ctx.emit('completed', step.isUncertain ? { ...event, resultId } : event)
       }
       const error = `${sizeError.code}: ${sizeError.message}`
       return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId, isResultLost: true })
@@ -243,7 +243,7 @@ function resultIdOf({ host, serial }: JobReport): string {
  */
 export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {
   const baseEvent = { at: ctx.nowMs, node }
-  const { notice, crashes } = workerNodeAt(requireRun(ctx), node)
+  const { notice, crashes } = workerStepAt(requireRun(ctx), node)
   const isLastCrash = wasLost && notice === 'suspected' && crashes + 1 >= CRASHES_MAX
   if (!isLastCrash) return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
   const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`

@@ -3,11 +3,11 @@
  * replace with a reference (`LargeValue`). Otherwise results that are small enough by themselves could add up to more
  * than a run holds.
  *
- * The run's host asks `nodeToOffload`, writes the value of `offloadOf` to the bucket, and calls `recordOffload` if the
+ * The run's host asks `stepToOffload`, writes the value of `offloadOf` to the bucket, and calls `recordOffload` if the
  * value `isStillHeld`. A map that is still running offloads the results that it has so far as a *page*, which links to
  * the previous page.
  */
-import { isEqualValue } from '../../entity/equality.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import { withEffects } from '../effects/effects.js'
 import { isAction, isEdge } from '../graphs/graph.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
@@ -19,11 +19,11 @@ import {
   STORED_BYTES_MIN,
 } from '../rows/large-values.js'
 import { addToPagesHash } from '../state/digest.js'
-import type { NodeState } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
-import { asKind, feedsCommand, isFinished, nodeAt, nodesOf, type RunState, VALUES_BYTES_MAX } from '../state/run.js'
+import { allSteps, asKind, feedsCommand, isFinished, type RunState, stepAt, VALUES_BYTES_MAX } from '../state/run.js'
 import { sizeOf } from '../state/sizes.js'
 import { childrenOf } from '../state/status.js'
+import type { StepState } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 
 /** A run that holds no more than this has room for the largest result that is not stored apart. */
 const HELD_BYTES_TARGET = VALUES_BYTES_MAX - INLINE_BYTES_MAX - 64 * 1024
@@ -38,23 +38,23 @@ export interface Offload {
   readonly pageBytes?: number
 }
 
-/** Returns the node whose value should be stored next, if any. */
-export function nodeToOffload(run: RunState): NodeState | undefined {
+/** Returns the step whose value should be stored next, if any. */
+export function stepToOffload(run: RunState): StepState | undefined {
   if (isFinished(run.status)) return undefined
   const index = indexOf(run)
   // Such a map cannot complete until its last results are stored, however much room the run has.
   const map = index.find('awaitingLastPage')
   if (map !== undefined) return map
   if (run.bytes + index.total('bytes') <= HELD_BYTES_TARGET) return undefined
-  const candidates = nodesOf(run).filter((node) => movableBytesOf(node) >= STORED_BYTES_MIN)
-  return candidates.sort((a, b) => movableBytesOf(b) - movableBytesOf(a)).find((node) => mayOffload(run, node))
+  const candidates = allSteps(run).filter((step) => movableBytesOf(step) >= STORED_BYTES_MIN)
+  return candidates.sort((a, b) => movableBytesOf(b) - movableBytesOf(a)).find((step) => mayOffload(run, step))
 }
 
-export function offloadOf(run: RunState, node: NodeState): Offload {
-  const { execution } = node
-  const place = { startedAt: run.startedAt, node: node.number, execution }
-  if (node.status === 'completed') return { ...place, value: node.value }
-  const { children } = asKind('children', node)
+export function offloadOf(run: RunState, step: StepState): Offload {
+  const { execution } = step
+  const place = { startedAt: run.startedAt, node: step.number, execution }
+  if (step.status === 'completed') return { ...place, value: step.value }
+  const { children } = asKind('children', step)
   const results = [...children.results.entries()].filter(([, value]) => value !== undefined)
   const page: ResultPage = { previous: children.lastPage ?? null, results }
   return { ...place, value: page, pageBytes: children.bytes }
@@ -63,11 +63,11 @@ export function offloadOf(run: RunState, node: NodeState): Offload {
 /** Whether the run still holds what was stored. An operator may have replaced it meanwhile, or restarted its step. */
 export function isStillHeld(run: RunState | undefined, offload: Offload): boolean {
   if (run?.startedAt !== offload.startedAt || isFinished(run.status)) return false
-  const node = run.nodes[offload.node]
-  if (node?.execution !== offload.execution) return false
-  if (offload.pageBytes === undefined) return node.status === 'completed' && isEqualValue(node.value, offload.value)
+  const step = run.nodes[offload.node]
+  if (step?.execution !== offload.execution) return false
+  if (offload.pageBytes === undefined) return step.status === 'completed' && isEqualValue(step.value, offload.value)
   const { previous } = offload.value as ResultPage
-  const children = childrenOf(node)
+  const children = childrenOf(step)
   return (
     children !== undefined && children.bytes >= offload.pageBytes && isEqualValue(children.lastPage ?? null, previous)
   )
@@ -77,29 +77,29 @@ export function recordOffload(ctx: RunContext, { node, value, pageBytes }: Offlo
   const event = { at: ctx.nowMs, node }
   withEffects(ctx, () => {
     if (pageBytes === undefined) {
-      const { name } = nodeAt(requireRun(ctx), node)
+      const { name } = stepAt(requireRun(ctx), node)
       return ctx.emit('offloaded', { ...event, value: stored, bytes: sizeOf(name, stored) })
     }
     const { previous, results } = value as ResultPage
     const items = results.map(([item]) => item)
-    const earlierHash = previous === null ? '0' : childrenOf(nodeAt(requireRun(ctx), node))!.pagesHash
+    const earlierHash = previous === null ? '0' : childrenOf(stepAt(requireRun(ctx), node))!.pagesHash
     const hashes = earlierHash === undefined ? {} : { pagesHash: addToPagesHash(earlierHash, results) }
     ctx.emit('resultsOffloaded', { ...event, page: stored.$largeValue.key, items, bytes: pageBytes, ...hashes })
   })
 }
 
-function movableBytesOf(node: NodeState): number {
-  return node.bytes + (childrenOf(node)?.bytes ?? 0)
+function movableBytesOf(step: StepState): number {
+  return step.bytes + (childrenOf(step)?.bytes ?? 0)
 }
 
 /**
  * A value stays if it goes into a command to an entity, which cannot take a reference, unless its map has already begun
  * to use pages.
  */
-function mayOffload(run: RunState, node: NodeState): boolean {
-  if (node.status !== 'completed')
-    return node.spec.type === 'map' && (childrenOf(node)?.largeBytes !== undefined || !feedsCommand(run, node))
+function mayOffload(run: RunState, step: StepState): boolean {
+  if (step.status !== 'completed')
+    return step.spec.type === 'map' && (childrenOf(step)?.largeBytes !== undefined || !feedsCommand(run, step))
   // A parent may have to look into the result of its child.
-  const isForParent = run.parent !== undefined && isEdge(run.result) && run.nodes[run.result.node] === node
-  return isAction(node.spec) && !isLargeValue(node.value) && !isForParent && !feedsCommand(run, node)
+  const isForParent = run.parent !== undefined && isEdge(run.result) && run.nodes[run.result.node] === step
+  return isAction(step.spec) && !isLargeValue(step.value) && !isForParent && !feedsCommand(run, step)
 }

@@ -6,14 +6,14 @@
  * has woken up and failed, until a later replay succeeds. An *old patch* is a name for which `ctx.patched` has returned
  * false, so that the run depends on the code from before that patch.
  */
-import { isEqualValue } from '../../entity/equality.js'
+import { isEqualValue } from '../../entity/values/equality.js'
 import type { TaskFailure } from '../api/types.js'
 import { withEffects } from '../effects/effects.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import type { ReplayedEvent } from '../reducers/function-reducers.js'
 import type { PublishedValue } from '../reducers/turn-actions.js'
-import { FUNCTION_NODE } from '../state/node.js'
-import { type FunctionRun, functionNodeOf, isFinished, isFunctionRun, type RunState } from '../state/run.js'
+import { type FunctionRun, isFinished, isFunctionRun, mainStepOf, type RunState } from '../state/run.js'
+import { MAIN_STEP } from '../state/step.js'
 import { needsFirstTurn, shortenWarning, WARNINGS_MAX } from '../steps/function-steps.js'
 import type { FunctionReport } from './function-protocol.js'
 import { limitExceededBy } from './turn-limits.js'
@@ -40,9 +40,7 @@ type Change = (ctx: RunContext) => void
  */
 export function isReplayable(run: RunState | undefined): run is FunctionRun {
   if (!isFunctionRun(run) || run.stop !== undefined || isFinished(run.status)) return false
-  return (
-    run.function.phase.name === 'active' && (!needsFirstTurn(run.function) || functionNodeOf(run).status === 'stuck')
-  )
+  return run.function.phase.name === 'active' && (!needsFirstTurn(run.function) || mainStepOf(run).status === 'stuck')
 }
 
 /** Whether `recordReplay` would change a run that is still in the state that was replayed. */
@@ -55,7 +53,7 @@ export function recordReplay(ctx: RunContext, replayed: FunctionRun, result: Rep
   const run = requireRun(ctx)
   if (!isReplayable(run) || !isSameRound(run, replayed)) return
   // A function that has had a job since, or has one now, finds out by itself whether it has diverged.
-  const isCurrent = isSuspended(run) && functionNodeOf(run).jobNumber === functionNodeOf(replayed).jobNumber
+  const isCurrent = isSuspended(run) && mainStepOf(run).jobNumber === mainStepOf(replayed).jobNumber
   const isSameJournal = run.function.entries === replayed.function.entries
   withEffects(ctx, () => {
     for (const change of changesFor(run, result, { isCurrent: isCurrent && isSameJournal })) change(ctx)
@@ -70,12 +68,12 @@ export function recordReplayByJob(ctx: RunContext, run: FunctionRun, { state, tu
 }
 
 function isSuspended(run: FunctionRun): boolean {
-  return functionNodeOf(run).status !== 'running'
+  return mainStepOf(run).status !== 'running'
 }
 
 function isSameRound(a: FunctionRun, b: FunctionRun): boolean {
   const isSameRun = a.startedAt === b.startedAt && a.function.round === b.function.round
-  return isSameRun && functionNodeOf(a).execution === functionNodeOf(b).execution
+  return isSameRun && mainStepOf(a).execution === mainStepOf(b).execution
 }
 
 function changesFor(run: FunctionRun, result: ReplayResult, { isCurrent }: { isCurrent: boolean }): Change[] {
@@ -103,11 +101,11 @@ function waking(run: FunctionRun, { hasNewHandler }: { hasNewHandler: boolean })
 }
 
 function marking(run: FunctionRun, { error, failure }: Extract<ReplayResult, { type: 'diverged' }>): Change[] {
-  const { status, error: storedError } = functionNodeOf(run)
+  const { status, error: storedError } = mainStepOf(run)
   // The stored error may have been shortened.
   const isMarked = run.function.hasDiverged && status === 'stuck' && error.startsWith(storedError ?? '')
   if (isMarked) return []
-  const lastAttempt = { node: FUNCTION_NODE, error, ...(failure && { failure }), isDefinite: true, dueAt: null }
+  const lastAttempt = { node: MAIN_STEP, error, ...(failure && { failure }), isDefinite: true, dueAt: null }
   return [(ctx) => ctx.emit('failed', { at: ctx.nowMs, ...lastAttempt }), replayed({ hasDiverged: true })]
 }
 
@@ -119,9 +117,9 @@ function republishing(run: FunctionRun, values: readonly PublishedValue[]): Chan
 }
 
 function healing(run: FunctionRun): Change[] {
-  const { status, failure } = functionNodeOf(run)
+  const { status, failure } = mainStepOf(run)
   const retrying = (options: { keepsFailures?: true }): Change => {
-    return (ctx) => ctx.emit('retried', { at: ctx.nowMs, node: FUNCTION_NODE, ...options })
+    return (ctx) => ctx.emit('retried', { at: ctx.nowMs, node: MAIN_STEP, ...options })
   }
   if (run.function.hasDiverged) return [replayed({ hasDiverged: false }), retrying({})]
   // The function has thrown in a new turn, so only another attempt can show whether this code is better. A function that

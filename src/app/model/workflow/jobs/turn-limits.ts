@@ -6,19 +6,19 @@
  * `leaving` is the step whose outcome the turn delivers, if it leaves the state with this turn and so makes room.
  */
 
-import { CHILDREN_MAX, NODES_MAX } from '../graphs/graph.js'
+import { CHILDREN_MAX, STEPS_MAX } from '../graphs/graph.js'
 import type { NewStep, PublishedValue } from '../reducers/turn-actions.js'
 import type { TurnEvent } from '../reducers/turn-reducer.js'
-import type { NodeState } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
 import type { FunctionRun } from '../state/run.js'
 import { availableBytesOf } from '../state/sizes.js'
 import { hasCompensation } from '../state/status.js'
+import type { StepState } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 
 export const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }
 
 /** `delivered` is the step whose outcome the turn has received. */
-export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: NodeState): string | undefined {
+export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: StepState): string | undefined {
   const { steps = [], ending, published } = turn
   const excess = published && excessOfPublished(run, published)
   if (excess !== undefined) return excess
@@ -32,33 +32,33 @@ export function limitExceededBy(run: FunctionRun, turn: TurnEvent, delivered?: N
 }
 
 /**
- * Checks the number of open steps. The 1 that is subtracted is the node of the function itself. Steps that stay in the
- * state after their delivery do not count either, because they have a limit of their own.
+ * Checks the number of open steps. The 1 that is subtracted is the main step. Steps that stay in the state after their
+ * delivery do not count either, because they have a limit of their own.
  */
 function excessOfSteps(
   run: FunctionRun,
   { steps = [], closes = [] }: TurnEvent,
-  leaving?: NodeState,
+  leaving?: StepState,
 ): string | undefined {
   const index = indexOf(run)
   const open = index.total('nodes') - 1 - index.total('delivered')
   const openAfterTurn = open + steps.length - closes.length - (leaving === undefined ? 0 : 1)
-  if (openAfterTurn <= NODES_MAX) return undefined
-  return `the function would have ${openAfterTurn} open steps and compensations; expected at most ${NODES_MAX}: use ctx.map, or start the steps in batches`
+  if (openAfterTurn <= STEPS_MAX) return undefined
+  return `the function would have ${openAfterTurn} open steps and compensations; expected at most ${STEPS_MAX}: use ctx.map, or start the steps in batches`
 }
 
 /**
  * A map (`ctx.map`) starts a child run for each item of a list, and its `concurrency` says how many may run at once. So
  * the sum over all maps bounds the number of their open children.
  */
-function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: NodeState): string | undefined {
+function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: StepState): string | undefined {
   const staying = indexOf(run).total('mapConcurrency') - (leaving?.spec.concurrency ?? 0)
   const concurrency = steps.reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), staying)
   if (concurrency <= CHILDREN_MAX) return undefined
   return `the function's maps would have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`
 }
 
-function excessOfBytes(run: FunctionRun, { steps = [], ending }: TurnEvent, leaving?: NodeState): string | undefined {
+function excessOfBytes(run: FunctionRun, { steps = [], ending }: TurnEvent, leaving?: StepState): string | undefined {
   const bytes = steps.reduce((sum, step) => sum + step.bytes, ending?.bytes ?? 0)
   // A step that leaves frees both its value (`bytes`) and its spec, which has its arguments (`asked.bytes`).
   const available = availableBytesOf(run) + (leaving?.bytes ?? 0) + (leaving?.asked?.bytes ?? 0)

@@ -4,8 +4,8 @@
  */
 
 import { HandlerContext } from '../../entity/context.js'
-import { isEqualValue } from '../../entity/equality.js'
-import { encode } from '../../entity/values.js'
+import { isEqualValue } from '../../entity/values/equality.js'
+import { encode } from '../../entity/values/values.js'
 import type { GraphNode, JournalTurn } from '../api/types.js'
 import { journalOf } from '../effects/results.js'
 import type { RunContext } from '../reducers/context.js'
@@ -13,12 +13,12 @@ import { mustOfferSignals, queuedAddressesOf } from '../reducers/inbox.js'
 import type { PublishedValue, TurnActions, UpdateAnswer } from '../reducers/turn-actions.js'
 import { REMEMBERED_KEYS_MAX, type TurnEvent } from '../reducers/turn-reducer.js'
 import { type JournalEntry, journalKeys, messageNameOf, type PlainStep, type StoredTurn } from '../rows/journal.js'
-import type { NodeState } from '../state/node.js'
 import { permitBytesOf } from '../state/permit-state.js'
-import { type FunctionRun, mayHaveOutput, nodeAt } from '../state/run.js'
-import { isActionNode } from '../state/status.js'
+import { type FunctionRun, mayHaveOutput, stepAt } from '../state/run.js'
+import { isActionStep } from '../state/status.js'
+import type { StepState } from '../state/step.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
-import { nodeOf } from '../views/run-views.js'
+import { graphNodeOf } from '../views/run-views.js'
 import type { FunctionReport, TurnReport } from './function-protocol.js'
 import { storedOutcomeOf } from './function-work.js'
 import { isCurrentJob } from './jobs.js'
@@ -39,7 +39,7 @@ export function recordTurns(
   for (const turn of report.turns) {
     const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
     if (!isOpen || !hasRecordedOutcome(run, turn, completed) || hasMissedSignals(run, turn)) break
-    const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
+    const delivered = turn.node === undefined ? undefined : stepAt(run, turn.node)
     if (delivered !== undefined && endsRun(turn) && mustOfferSignals(run, delivered)) {
       ctx.emit('signalsOffered', { at: ctx.nowMs, node: delivered.number })
       break
@@ -171,11 +171,11 @@ function writeAnswers(ctx: RunContext, run: FunctionRun, answers: readonly Updat
 }
 
 /** Returns what the journal keeps of a step that is about to leave the state. */
-function deliveryOf(run: FunctionRun, node: NodeState): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
+function deliveryOf(run: FunctionRun, step: StepState): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
   return {
-    outcome: storedOutcomeOf(run, node),
-    shown: shownOf(run, node),
-    ...(mayHaveOutput(run, node) && { hasOutput: true }),
+    outcome: storedOutcomeOf(run, step),
+    shown: shownOf(run, step),
+    ...(mayHaveOutput(run, step) && { hasOutput: true }),
   }
 }
 
@@ -183,11 +183,11 @@ function deliveryOf(run: FunctionRun, node: NodeState): Pick<StoredTurn, 'outcom
  * Returns how `run.graph()` will show the step, without its value. An inline step that succeeded at once gets a short
  * form.
  */
-function shownOf(run: FunctionRun, node: NodeState): GraphNode | PlainStep {
-  const { spec, status, updatedAt, startedAt = updatedAt, asked } = node
-  const tookOneAttempt = isActionNode(node) && node.failures === 0 && !node.isUncertain && !node.hasLateResult
+function shownOf(run: FunctionRun, step: StepState): GraphNode | PlainStep {
+  const { spec, status, updatedAt, startedAt = updatedAt, asked } = step
+  const tookOneAttempt = isActionStep(step) && step.failures === 0 && !step.isUncertain && !step.hasLateResult
   if (spec.type === 'step' && status === 'completed' && tookOneAttempt)
     return [startedAt, updatedAt, asked?.after ?? null]
-  const { value: _, ...shown } = nodeOf(run, node)
+  const { value: _, ...shown } = graphNodeOf(run, step)
   return shown
 }

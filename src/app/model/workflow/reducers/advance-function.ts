@@ -9,14 +9,14 @@
 
 import type { CancelReason } from '../api/types.js'
 import { NO_STEP } from '../errors/failure.js'
-import { NO_VALUE, type NodeState } from '../state/node.js'
-import { isFunctionStep, takesSignals } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import { setMayHaveStarted } from '../state/permit-state.js'
-import { type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../state/run.js'
+import { type FunctionRun, mainStepOf, type Stop, setRunStatus } from '../state/run.js'
 import { hasFailed, isSettled, setStatus, touch } from '../state/status.js'
+import { NO_VALUE, type StepState } from '../state/step.js'
+import { isFunctionStep, takesSignals } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { problemOf } from '../state/step-problems.js'
-import { startAction, stopNode } from '../steps/action.js'
+import { startAction, stopStep } from '../steps/action.js'
 import { advanceChildren } from '../steps/children.js'
 import {
   cancelStep,
@@ -50,8 +50,8 @@ const ACTIVE_INLINE_MAX = 100
  */
 export function advanceFunction(run: FunctionRun, at: number): void {
   const state = run.function
-  const functionNode = functionNodeOf(run)
-  if (functionNode.status !== 'running') loseJob(run, at)
+  const mainStep = mainStepOf(run)
+  if (mainStep.status !== 'running') loseJob(run, at)
   advanceSteps(run, at)
   advanceInbox(run, at)
   if (state.phase.name === 'cleanup') maybeEndCleanup(run, at)
@@ -60,7 +60,7 @@ export function advanceFunction(run: FunctionRun, at: number): void {
   const notAwaited = state.ending?.type === 'returned' ? indexOf(run).total('independentChildren') : 0
   if (state.phase.name === 'closed' && remainingSteps(run) <= notAwaited) return endRound(run, at)
   const mustCheckHandlers = state.mustCheckHandlers === true && state.phase.name === 'active'
-  if (functionNode.status === 'pending' && (hasWork(run) || mustCheckHandlers)) startAction(run, functionNode, at)
+  if (mainStep.status === 'pending' && (hasWork(run) || mustCheckHandlers)) startAction(run, mainStep, at)
   setRunStatus(run, openStatusOf(run), at)
 }
 
@@ -76,7 +76,7 @@ export function beginCleanup(run: FunctionRun, at: number): void {
   const deadline = at + (run.cleanupTimeoutMs ?? CLEANUP_TIMEOUT_MS_DEFAULT)
   if (run.function.phase.name === 'active') run.function.phase = { name: 'cleanup', deadline }
   // Put every step on the agenda, so that `advanceSteps` cancels or abandons it if the new phase requires that.
-  for (const node of functionSteps(run)) touch(node)
+  for (const step of functionSteps(run)) touch(step)
 }
 
 /** Closes a function whose cleanup cannot finish. `cause` completes a warning that ends with "because". */
@@ -88,9 +88,9 @@ export function giveUpCleanup(run: FunctionRun, cause: string, at: number): void
 /** Enters the phase 'closed'. The function will receive no further outcome. */
 export function closeFunction(run: FunctionRun, at: number): void {
   run.function.phase = { name: 'closed' }
-  for (const node of functionSteps(run)) {
-    if (node.kind === 'wait' || node.delivery === 'ready') abandon(run, node, at)
-    else collectOutcome(run, node, at)
+  for (const step of functionSteps(run)) {
+    if (step.kind === 'wait' || step.delivery === 'ready') abandon(run, step, at)
+    else collectOutcome(run, step, at)
   }
 }
 
@@ -100,23 +100,23 @@ export function closeFunction(run: FunctionRun, at: number): void {
  */
 export function remainingSteps(run: FunctionRun): number {
   const index = indexOf(run)
-  const functionItself = isSettled(functionNodeOf(run)) ? 0 : 1
+  const functionItself = isSettled(mainStepOf(run)) ? 0 : 1
   return index.total('unsettled') - functionItself + index.size('loserCompensations')
 }
 
-/** Moves on the steps on the *agenda*, which are those that have changed, and then starts the queued inline steps. */
+/** Moves on the steps on the index's agenda, and then starts the queued inline steps. */
 function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
   const willContinue = ending?.type === 'continued' && unwinding === undefined
-  for (const node of indexOf(run).agenda()) {
-    if (!isFunctionStep(node)) continue
-    if (ending !== undefined && stopsListening(node, { willContinue })) abandon(run, node, at)
-    if (unwinding !== undefined && !node.spec.isNonCancellable) cancelStep(run, node, cancelReasonOf(unwinding))
-    if (node.cancelReason !== undefined) stopNode(run, node, at)
-    if (node.status === 'pending' && node.kind === 'wait') advanceWait(node, at)
-    if (node.status === 'pending' && node.kind !== 'wait' && node.spec.type !== 'step') startAction(run, node, at)
-    if (node.kind === 'children') advanceChildren(run, node, at)
-    collectOutcome(run, node, at)
+  for (const step of indexOf(run).agenda()) {
+    if (!isFunctionStep(step)) continue
+    if (ending !== undefined && stopsListening(step, { willContinue })) abandon(run, step, at)
+    if (unwinding !== undefined && !step.spec.isNonCancellable) cancelStep(run, step, cancelReasonOf(unwinding))
+    if (step.cancelReason !== undefined) stopStep(run, step, at)
+    if (step.status === 'pending' && step.kind === 'wait') advanceWait(step, at)
+    if (step.status === 'pending' && step.kind !== 'wait' && step.spec.type !== 'step') startAction(run, step, at)
+    if (step.kind === 'children') advanceChildren(run, step, at)
+    collectOutcome(run, step, at)
   }
   startQueued(run, 'queuedInline', at)
   startQueued(run, 'queuedTransactions', at)
@@ -131,17 +131,17 @@ function advanceSteps(run: FunctionRun, at: number): void {
  * whatever this round did with a further signal would be lost. The signal stays in the inbox for the next round
  * instead.
  */
-function stopsListening({ spec, cancelReason }: NodeState, { willContinue }: { willContinue: boolean }): boolean {
+function stopsListening({ spec, cancelReason }: StepState, { willContinue }: { willContinue: boolean }): boolean {
   if (spec.type !== 'signal') return spec.type === 'handler'
   return willContinue && !spec.isNonCancellable && cancelReason === undefined
 }
 
 function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions' | 'WithLimits'}`, at: number): void {
   const index = indexOf(run)
-  for (let node = index.find(queue); node !== undefined; node = index.find(queue)) {
-    const active = node.kind === 'transaction' ? index.total('activeTransactions') : index.size('runningInline')
+  for (let step = index.find(queue); step !== undefined; step = index.find(queue)) {
+    const active = step.kind === 'transaction' ? index.total('activeTransactions') : index.size('runningInline')
     if (active >= ACTIVE_INLINE_MAX) return
-    startAction(run, node, at)
+    startAction(run, step, at)
   }
 }
 
@@ -152,22 +152,22 @@ function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions'
  */
 function holdBackLimitedSteps(run: FunctionRun, at: number): void {
   const index = indexOf(run)
-  for (const node of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
-    if (node.spec.type !== 'step' || node.spec.limits === undefined) continue
+  for (const step of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
+    if (step.spec.type !== 'step' || step.spec.limits === undefined) continue
     // A step that is still 'running' here has not really begun, so it must not count toward a rate. If the last job
     // ended normally, it has reported every attempt that it started. If it was lost, `loseJob` has already taken its
     // attempts out of 'running'.
-    if (node.status === 'running') setMayHaveStarted(run, node.number, false)
-    setStatus(node, 'pending', at)
+    if (step.status === 'running') setMayHaveStarted(run, step.number, false)
+    setStatus(step, 'pending', at)
   }
 }
 
 /** Closes the function before the deadline, if its cleanup has finished or cannot finish. */
 function maybeEndCleanup(run: FunctionRun, at: number): void {
   const { ending, unwinding, refusals } = run.function
-  const functionNode = functionNodeOf(run)
+  const mainStep = mainStepOf(run)
   // A function that only lacks a host, as during a deploy, gets until the deadline.
-  if (hasFailed(functionNode)) return giveUpCleanup(run, `the function cannot run: ${problemOf(functionNode)}`, at)
+  if (hasFailed(mainStep)) return giveUpCleanup(run, `the function cannot run: ${problemOf(mainStep)}`, at)
   if (unwinding !== undefined && refusals > REFUSALS_MAX)
     return giveUpCleanup(run, `the function asked for over ${REFUSALS_MAX} steps after its cancellation`, at)
   if (ending === undefined || indexOf(run).total('comingOutcomes') > 0) return
@@ -177,22 +177,22 @@ function maybeEndCleanup(run: FunctionRun, at: number): void {
 
 function endRound(run: FunctionRun, at: number): void {
   const state = run.function
-  const functionNode = functionNodeOf(run)
+  const mainStep = mainStepOf(run)
   delete state.job
   // The next round uses the newest version that this host has. A reducer cannot know that, so
   // effects/function-effects.ts starts the round.
   if (state.ending?.type === 'continued') return
-  if (functionNode.status !== 'completed') setStatus(functionNode, 'completed', at, state.ending)
-  // The function's own node has the result now, so drop this second copy.
+  if (mainStep.status !== 'completed') setStatus(mainStep, 'completed', at, state.ending)
+  // The function's main step has the result now, so drop this second copy.
   state.ending = { type: 'returned', ...NO_VALUE }
   setRunStatus(run, 'completed', at)
 }
 
 /** Gives up a wait, or an outcome that is ready. A signal that was matched stays in the inbox. */
-function abandon(run: FunctionRun, node: NodeState, at: number): void {
-  if (node.delivery !== undefined && node.delivery !== 'ready') return
-  if (node.status === 'pending' || takesSignals(node)) setStatus(node, 'cancelled', at)
-  closeStep(run, node, 'abandoned')
+function abandon(run: FunctionRun, step: StepState, at: number): void {
+  if (step.delivery !== undefined && step.delivery !== 'ready') return
+  if (step.status === 'pending' || takesSignals(step)) setStatus(step, 'cancelled', at)
+  closeStep(run, step, 'abandoned')
 }
 
 function cancelReasonOf(reason: Stop): CancelReason {

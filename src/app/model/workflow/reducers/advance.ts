@@ -1,16 +1,16 @@
 /**
- * Derives all consequences of an event: which nodes start or are skipped, and the status of the run.
+ * Derives all consequences of an event: which steps start or are skipped, and the status of the run.
  *
- * This file advances graphs, and passes functions and stopping runs on. It looks only at the nodes on the index's
+ * This file advances graphs, and passes functions and stopping runs on. It looks only at the steps on the index's
  * agenda.
  */
 
-import { type Edge, isEdge, type NodeInput } from '../graphs/graph.js'
-import { type ActionNode, NO_VALUE, type NodeState } from '../state/node.js'
-import { isForwardStep } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
+import { type Edge, isEdge, type StepInput } from '../graphs/graph.js'
 import { actionAt, isFunctionRun, type RunState, type Stop, setRunStatus } from '../state/run.js'
 import { hasValue, isSettled, setStatus } from '../state/status.js'
+import { type ActionStep, NO_VALUE, type StepState } from '../state/step.js'
+import { isForwardStep } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { startAction } from '../steps/action.js'
 import { advanceChildren } from '../steps/children.js'
 import { isCaught, stepErrorOf } from '../steps/errors.js'
@@ -34,17 +34,17 @@ export function requestStop(run: RunState, reason: Stop, at: number): void {
   advance(run, at)
 }
 
-/** One pass is enough, because nodes are in topological order. */
+/** One pass is enough, because steps are in topological order. */
 function advanceGraph(run: RunState, at: number): void {
   const index = indexOf(run)
-  for (const node of index.agenda()) {
+  for (const step of index.agenda()) {
     // Compensations start only in a stopping run, and restart inputs are set only by an operator.
-    if (!isForwardStep(node)) continue
-    if (node.status === 'pending') advancePending(run, node, at)
-    if (node.kind === 'wait') continue
-    if (node.kind === 'children') advanceChildren(run, node, at)
-    if (node.status === 'stuck' && !node.isResultLost && isCaught(run, node)) setStatus(node, 'failed', at)
-    if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
+    if (!isForwardStep(step)) continue
+    if (step.status === 'pending') advancePending(run, step, at)
+    if (step.kind === 'wait') continue
+    if (step.kind === 'children') advanceChildren(run, step, at)
+    if (step.status === 'stuck' && !step.isResultLost && isCaught(run, step)) setStatus(step, 'failed', at)
+    if (failsRun(run, step)) return stop(run, { status: 'failed', error: stepErrorOf(step) }, at)
   }
   // A graph does not wait for signals that have not come, unless a step or its result needs them.
   const hasOpenSteps = index.total('unsettled') > index.total('optionalSignals')
@@ -52,40 +52,40 @@ function advanceGraph(run: RunState, at: number): void {
   setRunStatus(run, isOpen ? openStatusOf(run) : 'completed', at)
 }
 
-function advancePending(run: RunState, node: NodeState, at: number): void {
-  const { type, inputs } = node.spec
+function advancePending(run: RunState, step: StepState, at: number): void {
+  const { type, inputs } = step.spec
   // A catch has its source's error as its value if the source has failed, and is skipped if it has ended in another
   // way.
   if (type === 'catch') {
     const source = actionAt(run, (inputs[0] as Edge).node)
-    if (source.status === 'failed') setStatus(node, 'triggered', at, { value: stepErrorOf(source), bytes: 0 })
-    else if (isSettled(source)) setStatus(node, 'skipped', at)
+    if (source.status === 'failed') setStatus(step, 'triggered', at, { value: stepErrorOf(source), bytes: 0 })
+    else if (isSettled(source)) setStatus(step, 'skipped', at)
     return
   }
   const state = readiness(run, inputs)
   if (state === 'missing') return
-  if (state === 'skipped' && node.kind === 'wait') discardSentSignal(run, node)
-  if (state === 'skipped') setStatus(node, 'skipped', at, NO_VALUE)
-  else if (node.kind === 'wait') advanceWait(node, at)
-  else startAction(run, node, at)
+  if (state === 'skipped' && step.kind === 'wait') discardSentSignal(run, step)
+  if (state === 'skipped') setStatus(step, 'skipped', at, NO_VALUE)
+  else if (step.kind === 'wait') advanceWait(step, at)
+  else startAction(run, step, at)
 }
 
 /** Whether the state of this step makes the whole run fail, which only happens with `onFailure: 'fail'`. */
-function failsRun(run: RunState, node: ActionNode): boolean {
+function failsRun(run: RunState, step: ActionStep): boolean {
   if (run.onFailure !== 'fail') return false
   // The step has succeeded, and only its result could not be stored. Neither a catch nor a parent run (a run with
   // `parentScope` has one) may treat that as a failure, so the step stays stuck.
-  if (node.isResultLost && (isCaught(run, node) || run.parentScope !== undefined)) return false
+  if (step.isResultLost && (isCaught(run, step) || run.parentScope !== undefined)) return false
   // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
-  const hasFailedItem = node.status === 'running' && node.kind === 'children' && node.error !== null
-  return node.status === 'stuck' || (hasFailedItem && !isCaught(run, node))
+  const hasFailedItem = step.status === 'running' && step.kind === 'children' && step.error !== null
+  return step.status === 'stuck' || (hasFailedItem && !isCaught(run, step))
 }
 
 /**
- * Whether a node with these inputs can start. Plain values are always ready, and restart inputs are ignored. The node is
- * skipped if a required input was skipped, or if all of its inputs were.
+ * Whether a step with these inputs can start. Plain values are always ready, and restart inputs are ignored. The step
+ * is skipped if a required input was skipped, or if all of its inputs were.
  */
-function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
+function readiness({ nodes }: RunState, inputs: readonly StepInput[]): 'ready' | 'missing' | 'skipped' {
   let ready = 0
   let missing = 0
   let skipped = 0

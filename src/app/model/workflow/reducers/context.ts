@@ -3,8 +3,8 @@
  * they share. A rejection never quotes a stored value, because the caller may lack the permission to read it.
  */
 
+import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
-import { RejectedError } from '../../entity/outcome.js'
 import type { Context } from '../../entity/types.js'
 import type { EarlierParses } from '../state/parsing.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'

@@ -5,24 +5,24 @@
  * derives the consequences, such as which steps start.
  */
 
-import type { NodeSpec } from '../graphs/graph.js'
+import type { StepSpec } from '../graphs/graph.js'
 import { roundCauseOf } from '../state/causes.js'
-import { type ChildrenNode, FUNCTION_NODE, type JobNode, NO_VALUE, newNode } from '../state/node.js'
-import { outlivesRound } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import {
   actionAt,
   asFunctionRun,
   asKind,
   type FunctionJobId,
   type FunctionRun,
-  functionNodeOf,
-  nodeAt,
+  mainStepOf,
   type QueuedSignal,
   type RunEntityState,
   type SignalKey,
+  stepAt,
 } from '../state/run.js'
 import { setStatus, touch } from '../state/status.js'
+import { type ChildrenStep, type JobStep, MAIN_STEP, NO_VALUE, newStepState } from '../state/step.js'
+import { outlivesRound } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { functionSteps, removeStep, WARNINGS_MAX } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { giveUpCleanup } from './advance-function.js'
@@ -31,7 +31,7 @@ import { restarted } from './restart-reducer.js'
 import type { PublishedValue } from './turn-actions.js'
 import { applyTurn, publish, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
 
-/** The name of the function's own node. */
+/** The name of the function's main step. */
 export const FUNCTION_NAME = 'function'
 
 export interface ContinuedEvent {
@@ -42,7 +42,7 @@ export interface ContinuedEvent {
   /** See `FunctionState.inputVersion`. */
   readonly inputVersion?: number
   /** For a first round, the run's input as this version has parsed it. */
-  readonly inputs?: NodeSpec['inputs']
+  readonly inputs?: StepSpec['inputs']
   /** The inbox as this version has parsed it. */
   readonly signals?: readonly QueuedSignal[]
 }
@@ -62,11 +62,11 @@ export const functionReducers = {
   /** The function's job has ended, and has reported all the inline steps that it has started. */
   jobEnded: reducer((run, { at, hasFailed }: { at: number; hasFailed?: true }) => {
     delete run.function.job
-    for (const node of indexOf(run).members('runningInline')) touch(node)
-    // The report of the failure follows in the same commit, and sets the status of the function's node.
+    for (const step of indexOf(run).members('runningInline')) touch(step)
+    // The report of the failure follows in the same commit, and sets the status of the function's main step.
     if (hasFailed) return
     delete run.function.mustCheckHandlers
-    setStatus(functionNodeOf(run), 'pending', at)
+    setStatus(mainStepOf(run), 'pending', at)
     advance(run, at)
   }),
   replayed: reducer(({ function: state }, event: ReplayedEvent) => {
@@ -86,7 +86,7 @@ export const functionReducers = {
    */
   uncaught: reducer((run, { at, node, isWithdrawn }: { at: number; node: number; isWithdrawn?: true }) => {
     const state = run.function
-    const step = nodeAt(run, node)
+    const step = stepAt(run, node)
     if (isWithdrawn) state.entries++
     state.ready = state.ready.filter((each) => each !== node)
     step.delivery = 'uncaught'
@@ -117,7 +117,7 @@ export const functionReducers = {
   ),
   /** A turn that would have ended the function was not accepted, because the function must receive signals first. */
   signalsOffered: reducer((run, { at, node }: { at: number; node: number }) => {
-    offerSignals(run, nodeAt(run, node), at)
+    offerSignals(run, stepAt(run, node), at)
     advance(run, at)
   }),
   /** The run succeeds one that has left `count` signals to it. With that run's `keys`, it recognizes the senders' retries. */
@@ -145,13 +145,13 @@ export const functionReducers = {
 }
 
 /** Returns the fields that a new run needs if its workflow is a function. */
-export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'nodes' | 'function'> {
+export function newFunctionRun(spec: StepSpec, at: number): Pick<FunctionRun, 'nodes' | 'function'> {
   return {
-    nodes: { [FUNCTION_NODE]: newFunctionNode(spec, at) },
+    nodes: { [MAIN_STEP]: newMainStep(spec, at) },
     function: {
       round: 0,
       entries: 0,
-      nextNumber: FUNCTION_NODE + 1,
+      nextNumber: MAIN_STEP + 1,
       ready: [],
       wakeups: 0,
       phase: { name: 'active' },
@@ -174,16 +174,16 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'n
 function continued(run: FunctionRun, { at, version, target, inputVersion }: ContinuedEvent): void {
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE
-  const functionNode = newFunctionNode({ type: 'task', target, inputs: [{ value }] }, at)
+  const mainStep = newMainStep({ type: 'task', target, inputs: [{ value }] }, at)
   // Job numbers keep rising too, so that a report from the last round cannot pass for one of this round.
-  functionNode.jobNumber = functionNodeOf(run).jobNumber
-  functionNode.asked = { at, after: null, bytes }
-  const nodes: FunctionRun['nodes'] = { [FUNCTION_NODE]: functionNode }
-  for (const node of functionSteps(run)) {
-    if (outlivesRound(node)) nodes[node.number] = leaveBehind(run, node)
-    else removeStep(run, node)
+  mainStep.jobNumber = mainStepOf(run).jobNumber
+  mainStep.asked = { at, after: null, bytes }
+  const steps: FunctionRun['nodes'] = { [MAIN_STEP]: mainStep }
+  for (const step of functionSteps(run)) {
+    if (outlivesRound(step)) steps[step.number] = leaveBehind(run, step)
+    else removeStep(run, step)
   }
-  run.nodes = nodes
+  run.nodes = steps
   run.version = version
   if (inputVersion !== undefined) state.inputVersion = inputVersion
   state.round++
@@ -201,12 +201,12 @@ function continued(run: FunctionRun, { at, version, target, inputVersion }: Cont
 }
 
 /**
- * Returns the node with which later rounds keep track of a step's open children (decision 0193). It gets another name,
- * because those rounds may use the old one. Its compensation is forgotten with the round.
+ * Returns the stand-in with which later rounds keep track of a step's open children (decision 0193). It gets another
+ * name, because those rounds may use the old one. Its compensation is forgotten with the round.
  */
-function leaveBehind(run: FunctionRun, node: ChildrenNode): ChildrenNode {
-  if (node.leftBehind !== undefined) return { ...node }
-  const { isCompensated: _isCompensated, lostRace: _lostRace, name, asked, ...kept } = node
+function leaveBehind(run: FunctionRun, step: ChildrenStep): ChildrenStep {
+  if (step.leftBehind !== undefined) return { ...step }
+  const { isCompensated: _isCompensated, lostRace: _lostRace, name, asked, ...kept } = step
   const { round } = run.function
   return {
     ...kept,
@@ -220,13 +220,13 @@ function versionChanged(
   run: FunctionRun,
   { at, version, target, inputVersion, inputs, signals }: ContinuedEvent,
 ): void {
-  const { spec, jobNumber, asked } = functionNodeOf(run)
-  const functionNode = Object.assign(newFunctionNode({ ...spec, target, ...(inputs && { inputs }) }, at), {
+  const { spec, jobNumber, asked } = mainStepOf(run)
+  const mainStep = Object.assign(newMainStep({ ...spec, target, ...(inputs && { inputs }) }, at), {
     jobNumber,
     asked,
   })
-  const leftBehind = functionSteps(run).map((node) => [node.number, { ...node }])
-  run.nodes = { [FUNCTION_NODE]: functionNode, ...Object.fromEntries(leftBehind) }
+  const leftBehind = functionSteps(run).map((step) => [step.number, { ...step }])
+  run.nodes = { [MAIN_STEP]: mainStep, ...Object.fromEntries(leftBehind) }
   run.version = version
   if (inputVersion !== undefined) run.function.inputVersion = inputVersion
   if (signals !== undefined) run.function.signals = [...signals]
@@ -234,8 +234,8 @@ function versionChanged(
   advance(run, at)
 }
 
-function newFunctionNode(spec: NodeSpec, at: number): JobNode {
-  return asKind('job', newNode(spec, { name: FUNCTION_NAME, number: FUNCTION_NODE, at }))
+function newMainStep(spec: StepSpec, at: number): JobStep {
+  return asKind('job', newStepState(spec, { name: FUNCTION_NAME, number: MAIN_STEP, at }))
 }
 
 function reducer<E>(change: (run: FunctionRun, event: E) => void) {

@@ -11,12 +11,12 @@
 
 import { assert } from '../../../../common/base/assert.js'
 import { dueTimeOf } from '../../../../common/base/deadline.js'
-import { NODES_MAX, type NodeSpec } from '../graphs/graph.js'
-import type { NodeState, WaitNode } from '../state/node.js'
-import { takesSignals } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
-import { type Address, type FunctionRun, nodeAt, type QueuedSignal } from '../state/run.js'
+import { STEPS_MAX, type StepSpec } from '../graphs/graph.js'
+import { type Address, type FunctionRun, type QueuedSignal, stepAt } from '../state/run.js'
 import { setStatus } from '../state/status.js'
+import type { StepState, WaitStep } from '../state/step.js'
+import { takesSignals } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { collectOutcome, warn } from '../steps/function-steps.js'
 import { expireWait } from '../steps/wait.js'
 
@@ -24,14 +24,14 @@ import { expireWait } from '../steps/wait.js'
  * With more open steps than this, a run is *crowded*, and outcomes go before signals. Each signal may start a handler
  * with steps of its own, so a long backlog of signals would otherwise exceed the limit on open steps.
  */
-const CROWDED_STEPS = 0.9 * NODES_MAX
+const CROWDED_STEPS = 0.9 * STEPS_MAX
 const OVERTAKEN_WARNING = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
 
 /** An ending is put off at most this often, so that a steady stream of signals cannot keep a function from ending. */
 const OFFERS_MAX = 3
 
 interface Match {
-  readonly node: WaitNode
+  readonly wait: WaitStep
   readonly signal: QueuedSignal
 }
 
@@ -41,18 +41,18 @@ export function advanceInbox(run: FunctionRun, at: number): void {
   const expired = indexOf(run)
     .members('expired')
     .sort((a, b) => Number(a.expiredAt) - Number(b.expiredAt))
-  for (const node of expired) {
+  for (const step of expired) {
     // A signal that came before a timeout must be delivered first, even if no worker was there to take it in time.
-    if (next !== undefined && next.signal.at <= Number(node.expiredAt) && !maySkipAhead(run, node)) break
-    expireWait(node, at)
-    collectOutcome(run, node, at)
-    if (next?.node === node) next = nextMatch(run)
+    if (next !== undefined && next.signal.at <= Number(step.expiredAt) && !maySkipAhead(run, step)) break
+    expireWait(step, at)
+    collectOutcome(run, step, at)
+    if (next?.wait === step) next = nextMatch(run)
   }
   if (next !== undefined) warnIfOvertaken(run, next.signal)
-  if (next?.node.status !== 'pending') return
-  setStatus(next.node, 'triggered', at)
-  collectOutcome(run, next.node, at)
-  moveBeforeNewerSignals(run, next.node)
+  if (next?.wait.status !== 'pending') return
+  setStatus(next.wait, 'triggered', at)
+  collectOutcome(run, next.wait, at)
+  moveBeforeNewerSignals(run, next.wait)
 }
 
 /**
@@ -61,21 +61,21 @@ export function advanceInbox(run: FunctionRun, at: number): void {
  */
 export function reorderWaits(run: FunctionRun, at: number): void {
   const state = run.function
-  for (const node of state.ready.map((number) => nodeAt(run, number))) {
-    if (node.kind !== 'wait' || node.outcomeEntry !== undefined || node.cancelReason !== undefined) continue
-    state.ready.splice(state.ready.indexOf(node.number), 1)
-    delete node.delivery
-    setStatus(node, 'pending', at)
-    if (node.spec.ms === undefined) continue
-    const dueAt = dueTimeOf(node.spec, node.startedAt ?? at)
-    if (dueAt <= at) node.expiredAt = dueAt
-    else node.dueAt = dueAt
+  for (const step of state.ready.map((number) => stepAt(run, number))) {
+    if (step.kind !== 'wait' || step.outcomeEntry !== undefined || step.cancelReason !== undefined) continue
+    state.ready.splice(state.ready.indexOf(step.number), 1)
+    delete step.delivery
+    setStatus(step, 'pending', at)
+    if (step.spec.ms === undefined) continue
+    const dueAt = dueTimeOf(step.spec, step.startedAt ?? at)
+    if (dueAt <= at) step.expiredAt = dueAt
+    else step.dueAt = dueAt
   }
 }
 
 /** Returns the waits with a deadline that have ended or expired, and that the function has yet to hear of, earliest first. */
 export function undeliveredTimeouts(run: FunctionRun): { name: string; dueAt: number }[] {
-  return [...run.function.ready.map((number) => nodeAt(run, number)), ...indexOf(run).members('expired')]
+  return [...run.function.ready.map((number) => stepAt(run, number)), ...indexOf(run).members('expired')]
     .filter(({ spec }) => spec.ms !== undefined)
     .map(({ name, spec, startedAt, updatedAt }) => ({ name, dueAt: dueTimeOf(spec, startedAt ?? updatedAt) }))
     .sort((a, b) => a.dueAt - b.dueAt)
@@ -84,7 +84,7 @@ export function undeliveredTimeouts(run: FunctionRun): { name: string; dueAt: nu
 function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
   const { ready, warnings, newWarnings } = run.function
   if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN_WARNING)) return
-  const outcomes = ready.map((number) => nodeAt(run, number)).filter((node) => !takesSignals(node))
+  const outcomes = ready.map((number) => stepAt(run, number)).filter((step) => !takesSignals(step))
   if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN_WARNING)
 }
 
@@ -92,11 +92,11 @@ function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
  * Keeps the matched signals in the order of the inbox. Say that A came before B, and only B had a wait, so B was
  * matched. If an earlier turn then opens a wait for A, A must still be delivered first.
  */
-function moveBeforeNewerSignals(run: FunctionRun, { number }: WaitNode): void {
+function moveBeforeNewerSignals(run: FunctionRun, { number }: WaitStep): void {
   const { ready } = run.function
   const matched = indexOf(run).members('matched')
   if (matched.length < 2) return
-  const first = Math.min(...matched.map((node) => ready.indexOf(node.number)))
+  const first = Math.min(...matched.map((step) => ready.indexOf(step.number)))
   ready.splice(ready.indexOf(number), 1)
   ready.splice(first, 0, number)
 }
@@ -107,10 +107,10 @@ export function nextMatch(run: FunctionRun): Match | undefined {
   if (signals.length === 0) return undefined
   const index = indexOf(run)
   const waits = [...index.members('listening'), ...index.members('matched')]
-  const waitsByAddress = new Map(waits.map((node) => [addressOfWait(node.spec), node]))
+  const waitsByAddress = new Map(waits.map((step) => [addressOfWait(step.spec), step]))
   for (const signal of signals) {
-    const node = waitsByAddress.get(addressKey(signal))
-    if (node !== undefined) return { node, signal }
+    const wait = waitsByAddress.get(addressKey(signal))
+    if (wait !== undefined) return { wait, signal }
   }
   return undefined
 }
@@ -124,14 +124,14 @@ export function nextMatch(run: FunctionRun): Match | undefined {
 export function deliverableSteps(run: FunctionRun): readonly number[] {
   const { ready } = run.function
   const match = nextMatch(run)
-  if (match?.node.delivery !== 'ready') return ready
-  if (run.function.offer !== undefined && match.signal.at <= run.function.offer.until) return [match.node.number]
-  const position = ready.indexOf(match.node.number)
+  if (match?.wait.delivery !== 'ready') return ready
+  if (run.function.offer !== undefined && match.signal.at <= run.function.offer.until) return [match.wait.number]
+  const position = ready.indexOf(match.wait.number)
   if (isCrowded(run))
-    return [...ready.filter((number) => signalFor(run, nodeAt(run, number)) === undefined), match.node.number]
+    return [...ready.filter((number) => signalFor(run, stepAt(run, number)) === undefined), match.wait.number]
   // Stop after the last outcome that must precede the signal, and let the signal overtake the rest.
-  const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(nodeAt(run, number), match.signal))
-  return [...ready.slice(0, lastEarlier + 1), match.node.number]
+  const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(stepAt(run, number), match.signal))
+  return [...ready.slice(0, lastEarlier + 1), match.wait.number]
 }
 
 /**
@@ -140,22 +140,22 @@ export function deliverableSteps(run: FunctionRun): readonly number[] {
  *
  * No signal overtakes another signal, or an outcome that a restart delivers again.
  */
-export function mustOfferSignals(run: FunctionRun, node: NodeState): boolean {
+export function mustOfferSignals(run: FunctionRun, step: StepState): boolean {
   const { unwinding, offer } = run.function
-  if (unwinding !== undefined || node.outcomeEntry !== undefined || signalFor(run, node) !== undefined) return false
-  if (offer?.node === node.number && offer.count >= OFFERS_MAX) return false
-  return nextMatch(run) !== undefined || hasMissedSignal(run, node)
+  if (unwinding !== undefined || step.outcomeEntry !== undefined || signalFor(run, step) !== undefined) return false
+  if (offer?.node === step.number && offer.count >= OFFERS_MAX) return false
+  return nextMatch(run) !== undefined || hasMissedSignal(run, step)
 }
 
 /**
  * Lets the signals in the inbox overtake the outcome of a step. It revokes the undelivered timeouts of their waits: to the
  * function those waits are still open, so a later signal must not pass theirs.
  */
-export function offerSignals(run: FunctionRun, node: NodeState, at: number): void {
+export function offerSignals(run: FunctionRun, step: StepState, at: number): void {
   const state = run.function
-  const earlierOffers = state.offer?.node === node.number ? state.offer.count : 0
-  state.offer = { node: node.number, until: at, count: earlierOffers + 1 }
-  for (const wait of state.ready.map((number) => nodeAt(run, number))) {
+  const earlierOffers = state.offer?.node === step.number ? state.offer.count : 0
+  state.offer = { node: step.number, until: at, count: earlierOffers + 1 }
+  for (const wait of state.ready.map((number) => stepAt(run, number))) {
     if (!hasMissedSignal(run, wait) || wait.outcomeEntry !== undefined || wait.cancelReason !== undefined) continue
     state.ready.splice(state.ready.indexOf(wait.number), 1)
     delete wait.delivery
@@ -165,9 +165,9 @@ export function offerSignals(run: FunctionRun, node: NodeState, at: number): voi
 }
 
 /** Whether this is a wait that has timed out, and whose signal has come since. */
-function hasMissedSignal(run: FunctionRun, node: NodeState): node is WaitNode {
-  if (node.spec.type !== 'signal' || node.status !== 'skipped') return false
-  const address = addressOfWait(node.spec)
+function hasMissedSignal(run: FunctionRun, step: StepState): step is WaitStep {
+  if (step.spec.type !== 'signal' || step.status !== 'skipped') return false
+  const address = addressOfWait(step.spec)
   return run.function.signals.some((signal) => addressKey(signal) === address)
 }
 
@@ -180,7 +180,7 @@ function isCrowded(run: FunctionRun): boolean {
  * Whether an expired wait may end before an earlier signal is delivered. In a crowded run, a sleep may. A wait with a
  * timeout may not, because the function would wrongly conclude that no signal had come.
  */
-function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
+function maySkipAhead(run: FunctionRun, { spec }: WaitStep): boolean {
   return spec.type === 'timer' && isCrowded(run)
 }
 
@@ -189,14 +189,14 @@ function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
  * signal came. A wait always goes first, because `advanceInbox` has already put the waits in order. So does an outcome
  * that a restart delivers again, which has `outcomeEntry`.
  */
-function precedes(node: NodeState, signal: QueuedSignal): boolean {
-  return node.kind === 'wait' || node.outcomeEntry !== undefined || node.updatedAt < signal.at
+function precedes(step: StepState, signal: QueuedSignal): boolean {
+  return step.kind === 'wait' || step.outcomeEntry !== undefined || step.updatedAt < signal.at
 }
 
 /** Returns the signal with which a step has ended, if it has. */
-export function signalFor(run: FunctionRun, node: NodeState): QueuedSignal | undefined {
-  if (!takesSignals(node) || node.status !== 'triggered') return undefined
-  const address = addressOfWait(node.spec)
+export function signalFor(run: FunctionRun, step: StepState): QueuedSignal | undefined {
+  if (!takesSignals(step) || step.status !== 'triggered') return undefined
+  const address = addressOfWait(step.spec)
   return run.function.signals.find((signal) => addressKey(signal) === address)
 }
 
@@ -207,12 +207,12 @@ export function removeOldestSignal({ function: { signals } }: FunctionRun, name:
   signals.splice(position, 1)
 }
 
-export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'inputs'>): string {
+export function addressOfWait({ target, question, isUpdate }: Omit<StepSpec, 'inputs'>): string {
   return addressKey({ name: target, question, isUpdate })
 }
 
 /** Returns a string that is equal for a handler and the steps that can wait for its messages. */
-export function listenerKeyOf(spec: Omit<NodeSpec, 'inputs'>): string {
+export function listenerKeyOf(spec: Omit<StepSpec, 'inputs'>): string {
   return `${addressOfWait(spec)}${spec.isNonCancellable ? '/nonCancellable' : ''}`
 }
 

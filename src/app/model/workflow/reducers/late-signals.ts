@@ -6,10 +6,10 @@
  */
 
 import { isAction } from '../graphs/graph.js'
-import type { NodeState } from '../state/node.js'
-import { isFunctionStep } from '../state/node-groups.js'
 import type { FunctionRun } from '../state/run.js'
-import { isActionNode } from '../state/status.js'
+import { isActionStep } from '../state/status.js'
+import type { StepState } from '../state/step.js'
+import { isFunctionStep } from '../state/step-groups.js'
 import { functionSteps, warn } from '../steps/function-steps.js'
 import { signalFor } from './inbox.js'
 import type { TurnActions } from './turn-actions.js'
@@ -21,7 +21,7 @@ interface Turn extends Pick<TurnActions, 'ending'> {
 }
 
 /** Call it for each turn, before the `delivered` step takes its signal. */
-export function trackLateSignals(run: FunctionRun, turn: Turn, delivered?: NodeState): void {
+export function trackLateSignals(run: FunctionRun, turn: Turn, delivered?: StepState): void {
   const { steps = [], ending } = turn
   const state = run.function
   const asked = steps.filter(({ spec }) => spec.type !== 'handler')
@@ -31,7 +31,7 @@ export function trackLateSignals(run: FunctionRun, turn: Turn, delivered?: NodeS
   if (state.late === undefined) return
 
   const waitsAgain = asked.some(({ spec }) => !isAction(spec))
-  const returnsAfterWait = ending?.type === 'returned' && !isActionNode(delivered)
+  const returnsAfterWait = ending?.type === 'returned' && !isActionStep(delivered)
   if (waitsAgain || returnsAfterWait || ending?.type === 'continued') delete state.late
   else if (ending !== undefined)
     warn(
@@ -43,10 +43,10 @@ export function trackLateSignals(run: FunctionRun, turn: Turn, delivered?: NodeS
 /** Whether a step that does work is open, and the function waits for no condition or signal beside it. */
 function awaitsWork(run: FunctionRun): boolean {
   const open = functionSteps(run).filter(isOpen)
-  return open.some(isActionNode) && !open.some(({ spec }) => spec.type === 'condition' || spec.type === 'signal')
+  return open.some(isActionStep) && !open.some(({ spec }) => spec.type === 'condition' || spec.type === 'signal')
 }
 
-function isOpen(node: NodeState): boolean {
-  const isUndelivered = node.delivery === undefined || node.delivery === 'ready'
-  return isUndelivered && isFunctionStep(node) && node.leftBehind === undefined
+function isOpen(step: StepState): boolean {
+  const isUndelivered = step.delivery === undefined || step.delivery === 'ready'
+  return isUndelivered && isFunctionStep(step) && step.leftBehind === undefined
 }

@@ -4,9 +4,9 @@
  */
 
 import type { OutputContent } from '../rows/output-rows.js'
-import type { NodeState, OutputWriter } from '../state/node.js'
-import { type RunEntityState, type RunState, startedRun, workerNodeAt } from '../state/run.js'
+import { type RunEntityState, type RunState, startedRun, workerStepAt } from '../state/run.js'
 import { touch } from '../state/status.js'
+import type { OutputWriter, StepState } from '../state/step.js'
 
 type ChildOutput = Omit<Extract<OutputContent, { type: 'child' }>, 'type'>
 
@@ -40,19 +40,19 @@ export function outputOfEvent(name: string, data: unknown): OutputContent[] {
  * The name of a step in the stream. A function that has continued as new is in a later round, whose steps may repeat
  * earlier names. The suffix keeps a reset of such a step from discarding the earlier step's output.
  */
-export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): string {
+export function outputNameOf(run: RunState, { name }: Pick<StepState, 'name'>): string {
   const round = run.function?.round ?? 0
   return round === 0 ? name : `${name}@${round}`
 }
 
 /** Returns the data of the event `outputReset`. */
-export function resetOf(run: RunState, node: NodeState) {
-  return { node: node.number, step: outputNameOf(run, node) }
+export function resetOf(run: RunState, step: StepState) {
+  return { node: step.number, step: outputNameOf(run, step) }
 }
 
 function setWriter(state: RunEntityState, number: number, writer: OutputWriter | undefined): void {
-  const node = workerNodeAt(startedRun(state), number)
-  if (writer === undefined) delete node.writer
-  else node.writer = writer
-  touch(node)
+  const step = workerStepAt(startedRun(state), number)
+  if (writer === undefined) delete step.writer
+  else step.writer = writer
+  touch(step)
 }

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../../../common/base/assert.js'
-import type { Grant, Position } from '../../limit/protocol.js'
+import type { Grant, QueuePosition } from '../../limit/protocol.js'
 import { permitIndexOf } from '../state/permit-index.js'
 import { setMayHaveStarted } from '../state/permit-state.js'
 import { actionAt, type Permit, type RunEntityState, startedRun } from '../state/run.js'
@@ -37,7 +37,7 @@ export const permitReducers = {
       ...(node !== undefined && { node, jobNumber: actionAt(run, node).jobNumber + 1 }),
     })
   },
-  permitQueued(state: RunEntityState, e: PermitEvent & { position: Position }): void {
+  permitQueued(state: RunEntityState, e: PermitEvent & { position: QueuePosition }): void {
     permitOf(state, e).position = e.position
   },
   permitGranted(state: RunEntityState, e: PermitEvent & { grant: Grant }): void {

@@ -4,11 +4,11 @@
  * at a time and starting with the last step's.
  */
 
-import type { ActionNode } from '../state/node.js'
-import { byCompensationOrder, isUntouched } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import { type FunctionRun, undoneBy } from '../state/run.js'
 import { isSettled, touch } from '../state/status.js'
+import type { ActionStep } from '../state/step.js'
+import { byCompensationOrder, isUntouched } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { advanceCompensation } from './stop.js'
 import type { LostStep } from './turn-actions.js'
 
@@ -21,9 +21,9 @@ export function markLostSteps(run: FunctionRun, lostSteps: readonly LostStep[]):
     if (!names.has(step.name)) continue
     // In nested races, a step can lose twice.
     const { entry, isDue } = compensation.lostRace ?? { entry: run.function.entries - 1, isDue: false }
-    for (const node of [step, compensation]) {
-      node.lostRace = { entry, isDue: isDue || dueSteps.has(step.name) }
-      touch(node)
+    for (const loser of [step, compensation]) {
+      loser.lostRace = { entry, isDue: isDue || dueSteps.has(step.name) }
+      touch(loser)
     }
   }
 }
@@ -31,17 +31,17 @@ export function markLostSteps(run: FunctionRun, lostSteps: readonly LostStep[]):
 export function advanceLoserCompensations(run: FunctionRun, at: number): void {
   const index = indexOf(run)
   if (index.size('loserCompensations') === 0) return
-  for (const node of index.members('loserCompensations')) if (!isUntouched(node)) advanceCompensation(run, node, at)
+  for (const step of index.members('loserCompensations')) if (!isUntouched(step)) advanceCompensation(run, step, at)
   // A run that is stopping runs all its remaining compensations later, in one order.
   if (run.function.unwinding !== undefined) return
-  for (const node of index.members('loserCompensations').sort(byCompensationOrder)) {
+  for (const step of index.members('loserCompensations').sort(byCompensationOrder)) {
     if (index.size('compensationsUnderWay') > 0) return
-    if (isDue(run, node)) advanceCompensation(run, node, at)
+    if (isDue(run, step)) advanceCompensation(run, step, at)
   }
 }
 
 /** A function that is closed will not finish the cleanup of the branch, so the compensation no longer waits for that. */
-function isDue(run: FunctionRun, compensation: ActionNode): boolean {
+function isDue(run: FunctionRun, compensation: ActionStep): boolean {
   const hasCleanedUp = compensation.lostRace?.isDue === true || run.function.phase.name === 'closed'
   return hasCleanedUp && isSettled(undoneBy(run, compensation))
 }

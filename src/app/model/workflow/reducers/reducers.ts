@@ -4,31 +4,31 @@
  */
 
 import { NO_STEP } from '../errors/failure.js'
-import { type Graph, nodeNames } from '../graphs/graph.js'
+import { type Graph, stepNames } from '../graphs/graph.js'
 import { forgetValueHash } from '../state/causes.js'
 import type { StuckReport } from '../state/child-protocol.js'
-import { type NodeState, newNode, type SizedValue, type TransactionNode } from '../state/node.js'
 import type { Predecessor } from '../state/run.js'
 import {
   actionAt,
+  allSteps,
   asKind,
   dependentsOf,
-  nodeAt,
-  nodesOf,
   type RunEntityState,
   type RunState,
   type Stop,
   setRunStatus,
   startedRun,
+  stepAt,
   undoneBy,
 } from '../state/run.js'
 import { holdsValue, isSafeToRetry, isSettled, runsOnWorker, setStatus, touch } from '../state/status.js'
+import { newStepState, type SizedValue, type StepState, type TransactionStep } from '../state/step.js'
 import {
   type AttemptInfo,
   actionEvents,
-  type NodeEvent,
   rememberResult,
   resetAction,
+  type StepEvent,
   startAction,
 } from '../steps/action.js'
 import { type ChildEvent, childEvents } from '../steps/child-events.js'
@@ -44,7 +44,7 @@ import { permitReducers } from './permit-reducers.js'
 import { stop } from './stop.js'
 
 /** A *late result* is the success of a handler whose result the run could not use, for example after a timeout. */
-interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
+interface LateResultEvent extends StepEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
   readonly execution: number
   readonly value?: unknown
   readonly error: string
@@ -77,8 +77,10 @@ export const reducers = {
   },
   started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
-    const names = nodeNames(graph.nodes)
-    const nodes = graph.nodes.map((spec, position) => newNode(spec, { name: names[position]!, number: position, at }))
+    const names = stepNames(graph.nodes)
+    const nodes = graph.nodes.map((spec, position) =>
+      newStepState(spec, { name: names[position]!, number: position, at }),
+    )
     const { version, result } = graph
     const discarded = takeDiscardedSignals(state)
     state.run = {
@@ -114,7 +116,7 @@ export const reducers = {
       ...(graph.onFailure && { onFailure: graph.onFailure }),
       ...(graph.isFunction && newFunctionRun(graph.nodes[0]!, at)),
     }
-    for (const node of nodes) if (node.spec.compensates !== undefined) undoneBy(state.run, node).isCompensated = true
+    for (const step of nodes) if (step.spec.compensates !== undefined) undoneBy(state.run, step).isCompensated = true
     advance(state.run, at)
   },
   /**
@@ -125,32 +127,32 @@ export const reducers = {
     if (e.dropsSuccessor) startedRun(state).hasNoSuccessor = true
   },
   /** The message of a command was added to the outbox. */
-  sent: bookkeeping((node, _: NodeEvent) => {
-    asKind('command', node).isSent = true
+  sent: bookkeeping((step, _: StepEvent) => {
+    asKind('command', step).isSent = true
   }),
   /** Retry messages for the next `count` children were added to the outbox. */
-  childrenRetried: bookkeeping((node, { count }: NodeEvent & { count: number }) => {
-    asKind('children', node).children.toRetry?.splice(0, count)
+  childrenRetried: bookkeeping((step, { count }: StepEvent & { count: number }) => {
+    asKind('children', step).children.toRetry?.splice(0, count)
   }),
   /** Cancel or terminate messages for the next `count` children were added to the outbox. */
-  childrenStopped: bookkeeping((node, { count }: NodeEvent & { count: number }) => {
-    asKind('children', node).children.toStop.splice(0, count)
+  childrenStopped: bookkeeping((step, { count }: StepEvent & { count: number }) => {
+    asKind('children', step).children.toStop.splice(0, count)
   }),
   /** The rows of a transaction step were written or deleted. */
-  intentChanged: bookkeeping((node, { intent }: { node: number } & Pick<TransactionNode, 'intent'>) => {
-    asKind('transaction', node).intent = intent
+  intentChanged: bookkeeping((step, { intent }: { node: number } & Pick<TransactionStep, 'intent'>) => {
+    asKind('transaction', step).intent = intent
   }),
   /** The result of a step was stored outside the run, to make room. `value` is the reference that replaces it. */
-  offloaded: bookkeeping((node, { value, bytes }: NodeEvent & SizedValue) => {
-    forgetValueHash(node)
-    node.value = value
-    node.bytes = bytes
+  offloaded: bookkeeping((step, { value, bytes }: StepEvent & SizedValue) => {
+    forgetValueHash(step)
+    step.value = value
+    step.bytes = bytes
   }),
   /** A result that is waiting to be delivered has moved to a row of the journal. */
-  spilled: bookkeeping((node, _: { node: number }) => {
-    node.spilledBytes = node.bytes
-    node.value = undefined
-    node.bytes = 0
+  spilled: bookkeeping((step, _: { node: number }) => {
+    step.spilledBytes = step.bytes
+    step.value = undefined
+    step.bytes = 0
   }),
   /** A report for the parent was added to the outbox. */
   stuckReported(state: RunEntityState, { report }: { report: StuckReport | null }): void {
@@ -161,9 +163,9 @@ export const reducers = {
   /** A handler has succeeded, but the step cannot use its result. */
   discarded(state: RunEntityState, e: LateResultEvent): void {
     const run = startedRun(state)
-    const node = actionAt(run, e.node)
-    rememberResult(node, e)
-    node.hasLateResult = true
+    const step = actionAt(run, e.node)
+    rememberResult(step, e)
+    step.hasLateResult = true
     if (e.isHandled) return
     // A compensation of this step may have run before the late effect, and must then be looked at again.
     const reopensRun = noteLateResult(run, e.node, e.item)
@@ -177,10 +179,10 @@ export const reducers = {
   },
   terminated(state: RunEntityState, { at }: { at: number }): void {
     const run = startedRun(state)
-    for (const node of nodesOf(run)) {
-      if (!isSettled(node)) setStatus(node, 'skipped', at)
-      if (node.kind === 'transaction') node.isInDoubt = false
-      stopChildren(node)
+    for (const step of allSteps(run)) {
+      if (!isSettled(step)) setStatus(step, 'skipped', at)
+      if (step.kind === 'transaction') step.isInDoubt = false
+      stopChildren(step)
     }
     setRunStatus(run, 'terminated', at)
   },
@@ -193,18 +195,18 @@ function takeDiscardedSignals(state: RunEntityState): RunState['discarded'] {
   return discarded
 }
 
-type Transition = (node: never, event: never, run: RunState) => void
+type StepReducer = (step: never, event: never, run: RunState) => void
 
-/** Turns the transitions of one kind of step into reducers, which find the step, and advance the run afterwards. */
-function stepReducers<Table extends Record<string, Transition>>(table: Table) {
-  const reducerOf = (transition: Transition) => (state: RunEntityState, event: NodeEvent) => {
+/** Turns the reducers of one kind of step into those of the run, which find the step and then advance the run. */
+function stepReducers<Table extends Record<string, StepReducer>>(table: Table) {
+  const reducerOf = (reduce: StepReducer) => (state: RunEntityState, event: StepEvent) => {
     const run = startedRun(state)
-    const node = nodeAt(run, event.node)
-    transition(node as never, event as never, run)
-    touch(node)
+    const step = stepAt(run, event.node)
+    reduce(step as never, event as never, run)
+    touch(step)
     advance(run, event.at)
   }
-  const entries = Object.entries(table).map(([name, transition]) => [name, reducerOf(transition)])
+  const entries = Object.entries(table).map(([name, reduce]) => [name, reducerOf(reduce)])
   return Object.fromEntries(entries) as {
     [Name in keyof Table]: (state: RunEntityState, event: Parameters<Table[Name]>[1]) => void
   }
@@ -214,37 +216,37 @@ function stepReducers<Table extends Record<string, Transition>>(table: Table) {
  * Makes the reducer of an event that only changes the fields of one step. No step can start or end because of it, so
  * the run is not advanced.
  */
-function bookkeeping<E extends { node: number }>(change: (node: NodeState, event: E) => void) {
+function bookkeeping<E extends { node: number }>(change: (step: StepState, event: E) => void) {
   return (state: RunEntityState, event: E): void => {
-    const node = nodeAt(startedRun(state), event.node)
-    change(node, event)
-    touch(node)
+    const step = stepAt(startedRun(state), event.node)
+    change(step, event)
+    touch(step)
   }
 }
 
-function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
-  const dueAt = node.dueAt ?? at
-  node.dueAt = null
-  if (node.kind !== 'wait') {
-    if (node.status === 'retrying') startAction(run, node, at)
+function timerFired(step: StepState, { at }: StepEvent, run: RunState): void {
+  const dueAt = step.dueAt ?? at
+  step.dueAt = null
+  if (step.kind !== 'wait') {
+    if (step.status === 'retrying') startAction(run, step, at)
     return
   }
   // A signal can be sent for a later time. Its wait then has the value already, and this timer is its arrival, not a
   // timeout.
-  if (holdsValue(node)) return
+  if (holdsValue(step)) return
   // A function's wait is only marked here. inbox.ts ends it once the signals that came earlier are delivered.
-  if (run.function !== undefined) node.expiredAt = dueAt
-  else if (node.spec.onTimeout === 'fail')
-    stop(run, timeoutOf(node.name, `the signal ${node.name} did not arrive in time`), at)
-  else expireWait(node, at)
+  if (run.function !== undefined) step.expiredAt = dueAt
+  else if (step.spec.onTimeout === 'fail')
+    stop(run, timeoutOf(step.name, `the signal ${step.name} did not arrive in time`), at)
+  else expireWait(step, at)
 }
 
 /**
  * An operator has replaced the value of a step. The failed steps that take that value start again, where that is safe.
  */
-function overridden(node: NodeState, e: NodeEvent & SizedValue, run: RunState): void {
-  node.value = e.value
-  node.bytes = e.bytes
+function overridden(step: StepState, e: StepEvent & SizedValue, run: RunState): void {
+  step.value = e.value
+  step.bytes = e.bytes
   for (const each of dependentsOf(run, e.node))
     if (each.kind === 'children' && each.children.next > 0) each.children.isOverridden = true
   for (const each of dependentsOf(run, e.node).filter(isSafeToRetry)) {

@@ -4,26 +4,26 @@
  * That turn and all later ones are withdrawn: the steps that they asked for are forgotten, and the function takes those
  * turns again. The steps that earlier turns asked for are kept, and do not run again. If a withdrawn turn has received
  * the outcome of a kept step, that outcome is delivered again from the journal. The step has usually left the state by
- * then, so a placeholder node stands in for it.
+ * then, so a placeholder step stands in for it.
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import type { DiscardedSignals } from '../api/types.js'
-import { isAction, type NodeSpec } from '../graphs/graph.js'
-import { NO_VALUE, type NodeState, newNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
+import { isAction, type StepSpec } from '../graphs/graph.js'
 import {
+  allSteps,
   type FunctionRun,
   type FunctionState,
-  functionNodeOf,
   hasResult,
-  nodeAt,
-  nodesOf,
+  mainStepOf,
   type QueuedSignal,
   type RunState,
   reopen,
+  stepAt,
 } from '../state/run.js'
-import { isActionNode, setStatus, touch } from '../state/status.js'
+import { isActionStep, setStatus, touch } from '../state/status.js'
+import { NO_VALUE, newStepState, type StepState } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import { joinDiscarded } from '../state/unread-signals.js'
 import { functionSteps, removeStep } from '../steps/function-steps.js'
 import { advance } from './advance.js'
@@ -32,12 +32,12 @@ import { advance } from './advance.js'
 const PLACEHOLDER_BYTES = 200
 
 /** Stands in for a step that has left the state. It is a timer, so that nothing can ever start it. */
-function placeholderSpec(): NodeSpec {
+function placeholderSpec(): StepSpec {
   return { type: 'timer', target: '', inputs: [] }
 }
 
 /** No step that a function asks for has an empty target. */
-export function isPlaceholder({ spec }: NodeState): boolean {
+export function isPlaceholder({ spec }: StepState): boolean {
   return spec.target === ''
 }
 
@@ -45,7 +45,7 @@ export function isPlaceholder({ spec }: NodeState): boolean {
 export interface Redelivery {
   readonly name: string
   readonly number: number
-  readonly status: NodeState['status']
+  readonly status: StepState['status']
   /** The index of that turn. */
   readonly entry: number
 }
@@ -80,18 +80,18 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   delete state.offer
   delete state.late
   delete state.closedUpdates
-  for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
+  for (const step of allSteps(run).filter(({ number }) => number >= firstNumber)) {
     // A forced restart does not wait for a running attempt. The attempt may still have an effect, so mark it as
     // uncertain.
-    if (isActionNode(node) && node.status === 'running') node.isUncertain = true
-    removeStep(run, node)
+    if (isActionStep(step) && step.status === 'running') step.isUncertain = true
+    removeStep(run, step)
   }
   for (const redelivery of redeliveries) queueRedelivery(run, redelivery, at)
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
   // A step is 'abandoned' if the function stopped taking turns before it had received the step's outcome. Now that the
   // function runs again, it needs that outcome after all.
-  for (const node of functionSteps(run)) if (node.delivery === 'abandoned') reopenStep(node, at)
-  for (const number of reopened) reopenStep(nodeAt(run, number), at)
+  for (const step of functionSteps(run)) if (step.delivery === 'abandoned') reopenStep(step, at)
+  for (const number of reopened) reopenStep(stepAt(run, number), at)
   // The command appends one entry to the journal, which records the withdrawal.
   state.entries++
   // A refused update is not delivered again, so there may be no turn that would renew the step of its handler.
@@ -104,11 +104,11 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   // Drop what `ctx.publish` has published since the function last continued as new. The next turn publishes again the
   // values that still hold.
   state.published = state.published.filter(({ round }) => round < state.round)
-  const functionNode = functionNodeOf(run)
-  setStatus(functionNode, 'pending', at, NO_VALUE)
+  const mainStep = mainStepOf(run)
+  setStatus(mainStep, 'pending', at, NO_VALUE)
   // The function starts with no failed attempts and no `losses` (attempts that were lost with their host). `execution`
   // counts its restarts, and goes into the idempotency keys. So the steps that it asks for again get new keys.
-  Object.assign(functionNode, { failures: 0, losses: 0, execution: functionNode.execution + 1 })
+  Object.assign(mainStep, { failures: 0, losses: 0, execution: mainStep.execution + 1 })
   reopen(run, at)
   delete state.returnedAt
   advance(run, at)
@@ -119,31 +119,31 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
  * can withdraw more outcomes than the state has room for. A step that has left the state gets a placeholder.
  */
 function queueRedelivery(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
-  let node = run.nodes[number]
-  if (node === undefined) {
-    node = newNode(placeholderSpec(), { name, number, at })
-    node.status = status
-    node.asked = { at, after: null, bytes: PLACEHOLDER_BYTES + name.length }
-    indexOf(run).add(node)
+  let step = run.nodes[number]
+  if (step === undefined) {
+    step = newStepState(placeholderSpec(), { name, number, at })
+    step.status = status
+    step.asked = { at, after: null, bytes: PLACEHOLDER_BYTES + name.length }
+    indexOf(run).add(step)
   }
-  touch(node)
-  node.delivery = 'ready'
+  touch(step)
+  step.delivery = 'ready'
   // `outcomeEntry` makes the function read the outcome from the journal. That is right for a completed step, for a
   // wait, and for a placeholder, which is a timer and so no action. It is not set for an action that is still in the
   // state and has not completed. An operator may retry that step, which then gets another outcome.
-  if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
+  if (!isAction(step.spec) || step.status === 'completed') step.outcomeEntry = entry
 }
 
 /** Reopens a step whose outcome the function has never received, because it returned or closed the step first. */
-function reopenStep(node: NodeState, at: number): void {
-  const { spec, startedAt = at } = node
-  touch(node)
-  delete node.delivery
+function reopenStep(step: StepState, at: number): void {
+  const { spec, startedAt = at } = step
+  touch(step)
+  delete step.delivery
   // An action (a step that does work) keeps its status, because it must not run a second time. So does a step whose
   // outcome is in the journal. For these, clearing `delivery` is enough. Any other step is a wait, and waits again.
-  if (isAction(spec) || node.outcomeEntry !== undefined) return
-  setStatus(node, 'pending', at)
-  if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
+  if (isAction(spec) || step.outcomeEntry !== undefined) return
+  setStatus(step, 'pending', at)
+  if (spec.ms !== undefined) step.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
 }
 
 /**

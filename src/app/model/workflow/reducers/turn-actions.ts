@@ -6,9 +6,9 @@
  */
 
 import type { JournalOutcome } from '../api/types.js'
-import type { NodeSpec } from '../graphs/graph.js'
-import type { SizedValue } from '../state/node.js'
+import type { StepSpec } from '../graphs/graph.js'
 import type { Ending } from '../state/run.js'
+import type { SizedValue } from '../state/step.js'
 
 /**
  * A step that the function has requested in this turn. A compensation is registered in the same turn as the step that
@@ -16,7 +16,7 @@ import type { Ending } from '../state/run.js'
  */
 export interface NewStep {
   readonly name: string
-  readonly spec: NodeSpec
+  readonly spec: StepSpec
   /** What the step counts toward the run's size limit. */
   readonly bytes: number
   /**

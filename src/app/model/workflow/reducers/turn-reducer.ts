@@ -6,10 +6,10 @@
  */
 
 import { roundCauseOf } from '../state/causes.js'
-import { type NodeState, newNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
-import { type FunctionRun, type FunctionState, functionNodeOf, nodeAt, undoneBy } from '../state/run.js'
-import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch } from '../state/status.js'
+import { type FunctionRun, type FunctionState, mainStepOf, stepAt, undoneBy } from '../state/run.js'
+import { hasCompensation, heldBytesOf, isActionStep, isSettled, setStatus, touch } from '../state/status.js'
+import { newStepState, type StepState } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import { cancelStep, closeStep, removeStep, warn } from '../steps/function-steps.js'
 import { advance } from './advance.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance-function.js'
@@ -55,7 +55,7 @@ export interface TurnEvent
 
 export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   const { at, steps = [] } = turn
-  const delivered = turn.node === undefined ? undefined : nodeAt(run, turn.node)
+  const delivered = turn.node === undefined ? undefined : stepAt(run, turn.node)
   noteProgress(run)
   trackLateSignals(run, turn, delivered)
   const askedForNothing = steps.length === 0 && turn.lost === undefined
@@ -64,8 +64,8 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
   addSteps(run, steps, { at, after: delivered?.name ?? null })
   if (turn.lost !== undefined) markLostSteps(run, turn.lost)
   for (const name of turn.cancels ?? []) {
-    const node = indexOf(run).named(name)
-    if (node !== undefined) cancelStep(run, node, 'race')
+    const step = indexOf(run).named(name)
+    if (step !== undefined) cancelStep(run, step, 'race')
   }
   for (const wait of turn.closes ?? []) closeWait(run, wait, at)
   if (turn.isListenerUpdate && run.function.signals.length > 0) reorderWaits(run, at)
@@ -82,13 +82,13 @@ export function applyTurn(run: FunctionRun, turn: TurnEvent): void {
  * attempts. Otherwise a run that lasts for months would use them up with unrelated failures.
  */
 function noteProgress(run: FunctionRun): void {
-  const functionNode = functionNodeOf(run)
+  const mainStep = mainStepOf(run)
   run.function.entries++
   delete run.function.startsOver
-  Object.assign(functionNode, { failures: 0, losses: 0, crashes: 0, error: null })
-  if (functionNode.failure === undefined) return
-  delete functionNode.failure
-  touch(functionNode)
+  Object.assign(mainStep, { failures: 0, losses: 0, crashes: 0, error: null })
+  if (mainStep.failure === undefined) return
+  delete mainStep.failure
+  touch(mainStep)
 }
 
 /**
@@ -99,27 +99,27 @@ function noteProgress(run: FunctionRun): void {
  *   for a repair.
  * - One of its attempts was lost (`isUncertain`), and may still report a result.
  */
-function deliver(run: FunctionRun, node: NodeState, { askedForNothing }: { askedForNothing: boolean }): void {
+function deliver(run: FunctionRun, step: StepState, { askedForNothing }: { askedForNothing: boolean }): void {
   const { signals } = run.function
-  const signal = signalFor(run, node)
+  const signal = signalFor(run, step)
   if (signal !== undefined) signals.splice(signals.indexOf(signal), 1)
-  closeStep(run, node, 'delivered')
+  closeStep(run, step, 'delivered')
   // A step also stays if its compensation may need it, or if it has not ended, like a cancelled child that is stuck.
-  if (hasCompensation(node) || !isSettled(node)) return
+  if (hasCompensation(step) || !isSettled(step)) return
   // Only a turn that has asked for no steps can be taken back. With `onFailure: 'fail'` none is, because an uncaught
   // failure then fails the run.
-  const canBeWithdrawn = node.status !== 'completed' && askedForNothing && run.onFailure !== 'fail'
-  if (isActionNode(node) && (canBeWithdrawn || node.isUncertain)) limitRetainedSteps(run)
-  else removeStep(run, node)
+  const canBeWithdrawn = step.status !== 'completed' && askedForNothing && run.onFailure !== 'fail'
+  if (isActionStep(step) && (canBeWithdrawn || step.isUncertain)) limitRetainedSteps(run)
+  else removeStep(run, step)
 }
 
 /** Removes the oldest of the steps that `deliver` has left in the state, until the rest are within `RETAINED_MAX`. */
 function limitRetainedSteps(run: FunctionRun): void {
   let bytes = 0
   const newestFirst = indexOf(run).members('retained').reverse()
-  for (const [position, node] of newestFirst.entries()) {
-    bytes += (node.asked?.bytes ?? 0) + heldBytesOf(node)
-    if (position >= RETAINED_MAX.steps || bytes > RETAINED_MAX.bytes) removeStep(run, node)
+  for (const [position, step] of newestFirst.entries()) {
+    bytes += (step.asked?.bytes ?? 0) + heldBytesOf(step)
+    if (position >= RETAINED_MAX.steps || bytes > RETAINED_MAX.bytes) removeStep(run, step)
   }
 }
 
@@ -132,21 +132,21 @@ function addSteps(
   const first = state.nextNumber
   for (const { name, spec, bytes, cause, isRefused } of steps) {
     const number = state.nextNumber++
-    // In a turn, `compensates` is an index into `steps`. In the state, it is the number of a node.
+    // In a turn, `compensates` is an index into `steps`. In the state, it is the number of a step.
     const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
-    const node = newNode(stored, { name, number, at })
-    node.asked = { at, after, bytes }
-    if (cause !== undefined && isActionNode(node)) node.cause = cause
-    if (node.kind === 'children' && spec.earlierOccurrences !== undefined) node.roundCause = roundCauseOf(run)
-    indexOf(run).add(node)
-    if (spec.compensates !== undefined) undoneBy(run, node).isCompensated = true
-    else if (isRefused) noteRefusal(run, node, 'its branch had lost a race')
-    else if (state.unwinding !== undefined && !spec.isNonCancellable) noteRefusal(run, node, 'the run was stopping')
+    const step = newStepState(stored, { name, number, at })
+    step.asked = { at, after, bytes }
+    if (cause !== undefined && isActionStep(step)) step.cause = cause
+    if (step.kind === 'children' && spec.earlierOccurrences !== undefined) step.roundCause = roundCauseOf(run)
+    indexOf(run).add(step)
+    if (spec.compensates !== undefined) undoneBy(run, step).isCompensated = true
+    else if (isRefused) noteRefusal(run, step, 'its branch had lost a race')
+    else if (state.unwinding !== undefined && !spec.isNonCancellable) noteRefusal(run, step, 'the run was stopping')
   }
 }
 
 /** Counts a step that is cancelled before it starts, and warns of the first few. */
-function noteRefusal(run: FunctionRun, { name, spec }: NodeState, cause: string): void {
+function noteRefusal(run: FunctionRun, { name, spec }: StepState, cause: string): void {
   run.function.refusals++
   if (spec.type === 'handler' || spec.type === 'condition') return
   if (run.function.unwinding !== undefined && run.function.refusals > REFUSALS_NAMED) return
@@ -155,11 +155,11 @@ function noteRefusal(run: FunctionRun, { name, spec }: NodeState, cause: string)
 
 function closeWait(run: FunctionRun, { name, status }: ClosedWait, at: number): void {
   const index = indexOf(run)
-  const node = index.named(name)
-  if (node === undefined) return
-  setStatus(node, status, at)
-  closeStep(run, node, 'delivered')
-  delete node.outcomeEntry
+  const step = index.named(name)
+  if (step === undefined) return
+  setStatus(step, status, at)
+  closeStep(run, step, 'delivered')
+  delete step.outcomeEntry
   for (const old of index.members('closedWaits').slice(0, -CLOSED_WAITS_MAX)) removeStep(run, old)
 }
 

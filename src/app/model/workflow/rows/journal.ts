@@ -70,9 +70,9 @@ export const journalKeys = {
   /** The row of the entries that one commit has appended. `index` is the first entry's index. */
   entries: (journal: JournalId, index: number): RowKey => [...journalKeys.round(journal), 'entries', index],
   /** The row of a spilled value, which is wrapped in an array. */
-  value: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'values', node],
+  value: (journal: JournalId, stepNumber: number): RowKey => [...journalKeys.round(journal), 'values', stepNumber],
   /** The row of a spilled `StepError`. A retry that fails again replaces it. */
-  failure: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'failures', node],
+  failure: (journal: JournalId, stepNumber: number): RowKey => [...journalKeys.round(journal), 'failures', stepNumber],
   /** The row of the `Outcome` with which an update was answered. */
   answer: (journal: Omit<JournalId, 'round'>, update: string): RowKey => [
     ...journalKeys.round({ ...journal, round: ANSWERS_ROUND }),

@@ -16,7 +16,7 @@
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { appLimits } from '../../entity/limits.js'
-import { decode, encodeChecked } from '../../entity/values.js'
+import { decode, encodeChecked } from '../../entity/values/values.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB

@@ -7,14 +7,14 @@
  * ends with the position of its last event, so a scan from any position starts with the row that has the next event.
  */
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
-import { decode, encode } from '../../entity/values.js'
+import { decode, encode } from '../../entity/values/values.js'
 
 /**
  * The place of an event in a stream. `revision` is the number of a commit of the run, and `offset` counts from 1 the
  * events that were numbered under that commit. A host that takes the run over need not read the stream to find its end:
  * it makes a new commit, whose positions are higher than all earlier ones.
  */
-export type Position = readonly [revision: number, offset: number]
+export type OutputPosition = readonly [revision: number, offset: number]
 
 /** Consecutive chunks of one handler. `index` is the number of chunks that it has written before. */
 export interface ChunkBatch {
@@ -39,33 +39,37 @@ export type OutputContent = { readonly step: string } & (
 )
 
 /** One event, or several chunks at consecutive positions. */
-export type Segment = OutputContent & { readonly first: Position }
+export type Segment = OutputContent & { readonly first: OutputPosition }
 
 /** Chunks are stored without field names, because steps that write at the same time make many short segments. */
-type StoredChunks = readonly [first: Position, step: string, index: number, count: number, bytes: Uint8Array]
+type StoredChunks = readonly [first: OutputPosition, step: string, index: number, count: number, bytes: Uint8Array]
 
-export const STREAM_START: Position = [0, 0]
+export const STREAM_START: OutputPosition = [0, 0]
 const MSGPACK_ARRAY_32 = 0xdd
 
-export function comparePositions([revisionA, offsetA]: Position, [revisionB, offsetB]: Position): number {
+export function comparePositions([revisionA, offsetA]: OutputPosition, [revisionB, offsetB]: OutputPosition): number {
   return revisionA - revisionB || offsetA - offsetB
 }
 
-export function lastPositionOf(segment: Segment): Position {
+export function lastPositionOf(segment: Segment): OutputPosition {
   const [revision, offset] = segment.first
   return [revision, segment.type === 'chunks' ? offset + segment.count - 1 : offset]
 }
 
-export function outputKey({ shard, id }: EntityKey, last: Position): RowKey {
+export function outputKey({ shard, id }: EntityKey, last: OutputPosition): RowKey {
   return keys.index(shard, 'output', id, ...last)
 }
 
-export function positionOfKey(key: RowKey): Position {
-  return key.slice(-2) as unknown as Position
+export function positionOfKey(key: RowKey): OutputPosition {
+  return key.slice(-2) as unknown as OutputPosition
 }
 
 /** The keys of the rows that end after `after`, and have a revision below `beforeRevision`. */
-export function outputSpan(run: EntityKey, [revision, offset]: Position, beforeRevision = Number.MAX_SAFE_INTEGER) {
+export function outputSpan(
+  run: EntityKey,
+  [revision, offset]: OutputPosition,
+  beforeRevision = Number.MAX_SAFE_INTEGER,
+) {
   return { start: outputKey(run, [revision, offset + 1]), end: outputKey(run, [beforeRevision, 0]) }
 }
 

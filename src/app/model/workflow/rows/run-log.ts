@@ -1,4 +1,4 @@
-import type { LogPolicy } from '../../entity/log-policy.js'
+import type { LogPolicy } from '../../entity/log/log-policy.js'
 import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 
 /**

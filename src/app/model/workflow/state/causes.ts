@@ -4,24 +4,24 @@
  * a charge, the charge has the same key, and the payment provider can deduplicate it.
  *
  * This file computes the causes of runs, of a graph's steps, and of children. The causes of a workflow function's steps
- * are computed on its worker, by `StepCauses`. A node's `execution` changes when an operator restarts the step. It is
+ * are computed on its worker, by `StepCauses`. A step's `execution` changes when an operator restarts the step. It is
  * hashed too, because such a repetition is meant to take effect.
  */
 import { assert } from '../../../../common/base/assert.js'
 import type { Sender } from '../../entity/context.js'
+import { NO_USES, ordinalOf } from '../../entity/lifecycle/use-counts.js'
 import type { UseCounts } from '../../entity/rows.js'
-import { NO_USES, ordinalOf } from '../../entity/use-counts.js'
-import { CHILD_ID_PREFIX, isEdge, type NodeInput } from '../graphs/graph.js'
+import { CHILD_ID_PREFIX, isEdge, type StepInput } from '../graphs/graph.js'
 import type { ChildOptions, MapCause } from './child-protocol.js'
 import { digest, hashOfHeldValue } from './digest.js'
-import type { ActionNode, ChildrenNode, NodeState } from './node.js'
-import { asKind, functionNodeOf, inputValue, nodeAt, type RunEntityState, type RunState, undoneBy } from './run.js'
+import { asKind, inputValue, mainStepOf, type RunEntityState, type RunState, stepAt, undoneBy } from './run.js'
+import type { ActionStep, ChildrenStep, StepState } from './step.js'
 
 /**
  * Caches, so that nothing is hashed twice. Many steps can take the same large value, and each item of a map needs the
  * hashes of the whole list.
  */
-const valueHashes = new WeakMap<NodeState, { readonly value: unknown; readonly hash: string }>()
+const valueHashes = new WeakMap<StepState, { readonly value: unknown; readonly hash: string }>()
 const occurrencesByList = new WeakMap<readonly unknown[], readonly number[]>()
 
 /** The idempotency keys that the handler of a step gets. */
@@ -77,11 +77,11 @@ export function isReusableId(id: string): boolean {
 }
 
 /** Returns the cause of a graph's step whose inputs are ready. */
-export function graphStepCauseOf(run: RunState, node: ActionNode): string {
-  const { inputs, compensates } = node.spec
-  const undone = compensates === undefined ? undefined : undoneBy(run, node).cause
+export function graphStepCauseOf(run: RunState, step: ActionStep): string {
+  const { inputs, compensates } = step.spec
+  const undone = compensates === undefined ? undefined : undoneBy(run, step).cause
   const values = inputs.filter((input) => !('after' in input)).map((input) => hashOfInput(run, input))
-  return digest(node.name, undone, ...values)
+  return digest(step.name, undone, ...values)
 }
 
 /**
@@ -89,18 +89,18 @@ export function graphStepCauseOf(run: RunState, node: ActionNode): string {
  * graph has no rounds, and gets the cause of its run.
  */
 export function roundCauseOf(run: RunState): string {
-  return run.function === undefined ? run.cause : digest(run.cause, run.function.round, functionNodeOf(run).execution)
+  return run.function === undefined ? run.cause : digest(run.cause, run.function.round, mainStepOf(run).execution)
 }
 
-export function stepKeysOf(run: RunState, node: ActionNode): StepKeys {
+export function stepKeysOf(run: RunState, step: ActionStep): StepKeys {
   // `keyOrigin` is set if this run repeats a failed child, whose idempotency keys it takes over.
-  const keys = { own: idempotencyKeyOf(run, node), issuedAt: (run.keyOrigin ?? run).startedAt }
-  return node.spec.compensates === undefined
+  const keys = { own: idempotencyKeyOf(run, step), issuedAt: (run.keyOrigin ?? run).startedAt }
+  return step.spec.compensates === undefined
     ? keys
-    : { ...keys, compensates: idempotencyKeyOf(run, undoneBy(run, node)) }
+    : { ...keys, compensates: idempotencyKeyOf(run, undoneBy(run, step)) }
 }
 
-function idempotencyKeyOf(run: RunState, { cause, execution }: ActionNode): string {
+function idempotencyKeyOf(run: RunState, { cause, execution }: ActionStep): string {
   assert(cause !== undefined, 'a step that has started has a cause')
   return digest('key', (run.keyOrigin ?? run).cause, cause, execution)
 }
@@ -108,20 +108,20 @@ function idempotencyKeyOf(run: RunState, { cause, execution }: ActionNode): stri
 /** Returns what the child that is about to start for an item inherits. The child adds its input. */
 export function childCauseOf(
   run: RunState,
-  node: ChildrenNode,
+  step: ChildrenStep,
   item: number,
 ): Pick<ChildOptions, 'inheritedCause' | 'mapCause'> {
-  const { spec, children, execution } = node
+  const { spec, children, execution } = step
   // `jobNumber` rises with each retry of the map. An item that starts for the first time uses 1 instead, so that its
   // cause does not depend on how often other items have failed.
-  const attempt = item < children.next ? node.jobNumber : 1
-  const map = spec.type === 'map' ? mapWithListOf(run, node) : undefined
+  const attempt = item < children.next ? step.jobNumber : 1
+  const map = spec.type === 'map' ? mapWithListOf(run, step) : undefined
   if (map === undefined || map.children.isOverridden)
-    return { inheritedCause: digest('child', run.cause, node.cause, execution, attempt, item) }
+    return { inheritedCause: digest('child', run.cause, step.cause, execution, attempt, item) }
   const mapCause = {
-    roundCause: map.roundCause ?? node.leftBehind?.roundCause ?? roundCauseOf(run),
+    roundCause: map.roundCause ?? step.leftBehind?.roundCause ?? roundCauseOf(run),
     name:
-      map === node ? mapNameOf(map) : digest('undo', mapNameOf(map), spec.target, earlierCompensationsOf(run, node)),
+      map === step ? mapNameOf(map) : digest('undo', mapNameOf(map), spec.target, earlierCompensationsOf(run, step)),
     execution,
     attempt,
     earlierOccurrences: map.spec.earlierOccurrences?.[item] ?? 0,
@@ -132,12 +132,12 @@ export function childCauseOf(
 }
 
 /** A compensating map uses the list of the map that it undoes. */
-function mapWithListOf(run: RunState, node: ChildrenNode): ChildrenNode {
-  return node.spec.compensates === undefined ? node : asKind('children', undoneBy(run, node))
+function mapWithListOf(run: RunState, step: ChildrenStep): ChildrenStep {
+  return step.spec.compensates === undefined ? step : asKind('children', undoneBy(run, step))
 }
 
 /** Counts the compensations that were declared before this one, and undo the same map with the same workflow. */
-function earlierCompensationsOf(run: RunState, { spec, number }: ChildrenNode): number {
+function earlierCompensationsOf(run: RunState, { spec, number }: ChildrenStep): number {
   let count = 0
   for (let earlier = spec.compensates! + 1; earlier < number; earlier++) {
     // Other steps may have left the state, but a compensation stays as long as its map.
@@ -151,7 +151,7 @@ function earlierCompensationsOf(run: RunState, { spec, number }: ChildrenNode): 
  * A function's maps of one workflow count as one long list, so that an item keeps its cause if it moves to another of
  * them, as between the pages of a query. They therefore share a name, without the number of `bill#2`.
  */
-function mapNameOf({ spec, leftBehind, name }: ChildrenNode): string {
+function mapNameOf({ spec, leftBehind, name }: ChildrenStep): string {
   if (spec.earlierOccurrences !== undefined) return spec.target
   return leftBehind?.name ?? name
 }
@@ -179,9 +179,9 @@ export function occurrencesIn<Item>(list: readonly Item[], hashOf: (item: Item) 
   return occurrences
 }
 
-function hashOfInput(run: RunState, input: NodeInput): string {
+function hashOfInput(run: RunState, input: StepInput): string {
   if (!isEdge(input)) return hashOfHeldValue(input.value)
-  const source = nodeAt(run, input.node)
+  const source = stepAt(run, input.node)
   const known = valueHashes.get(source)
   if (known !== undefined && known.value === source.value) return known.hash
   const hash = hashOfHeldValue(source.value)
@@ -189,7 +189,7 @@ function hashOfInput(run: RunState, input: NodeInput): string {
   return hash
 }
 
-/** Must be called when a node's value is moved out of the run's state. Otherwise the cache would keep it in memory. */
-export function forgetValueHash(node: NodeState): void {
-  valueHashes.delete(node)
+/** Must be called when a step's value is moved out of the run's state. Otherwise the cache would keep it in memory. */
+export function forgetValueHash(step: StepState): void {
+  valueHashes.delete(step)
 }

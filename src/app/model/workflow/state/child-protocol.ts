@@ -18,7 +18,7 @@
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
 
-import { command, defineCommands } from '../../entity/typed-commands.js'
+import { command, defineCommands } from '../../entity/calls/typed-commands.js'
 import type { Priority } from '../../limit/types.js'
 import type { IdReuse, Labels, StepError, StuckCause } from '../api/types.js'
 import type { VersionPins } from '../graphs/versions.js'

@@ -1,17 +1,17 @@
 /** Parses what is sent to a run. That happens once, with the schemas of the run's own version (decision 0186). */
 
 import { type Schema, ValidationError } from '../../../../common/base/schema.js'
-import { isEqualValue } from '../../entity/equality.js'
+import type { Outcome } from '../../entity/calls/outcome.js'
+import { messageOf, RejectedError, rejectionOutcome, unwrapOutcome } from '../../entity/calls/outcome.js'
 import type { CheckedHashes } from '../../entity/machine.js'
-import type { Outcome } from '../../entity/outcome.js'
-import { messageOf, RejectedError, rejectionOutcome, unwrapOutcome } from '../../entity/outcome.js'
-import { validate } from '../../entity/schema.js'
+import { isEqualValue } from '../../entity/values/equality.js'
+import { validate } from '../../entity/values/schema.js'
 import { expectDeclared, messageSchemaOf, type RunSchemas } from '../api/run-schemas.js'
 import { copyIntoRun } from '../graphs/builder.js'
 import { versionChanged } from '../graphs/versions.js'
 import { cloneRunValue, isLargeValue } from '../rows/large-values.js'
 import { digest } from './digest.js'
-import { type Address, isFinished, nodesOf, type QueuedSignal, type RunState, sentDataOf } from './run.js'
+import { type Address, allSteps, isFinished, type QueuedSignal, type RunState, sentDataOf } from './run.js'
 import { sizeOf } from './sizes.js'
 
 /** A signal or an update, as it was sent. */
@@ -93,7 +93,7 @@ export function parseValue(what: string, schema: Schema, value: unknown): unknow
 export function needsOwnSchemas(run: RunState, message: SentMessage): boolean {
   if (isFinished(run.status) || hasReceived(run, message)) return false
   if (run.function !== undefined) return run.stop === undefined && !hasResultAndIsClosed(run)
-  return nodesOf(run).some(({ spec }) => spec.type === 'signal' && spec.target === message.name && !spec.hasNoSchema)
+  return allSteps(run).some(({ spec }) => spec.type === 'signal' && spec.target === message.name && !spec.hasNoSchema)
 }
 
 /** Whether the run has accepted a message with this name and idempotency key. */

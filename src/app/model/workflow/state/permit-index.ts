@@ -4,13 +4,13 @@
  * never stored.
  */
 import { processWide } from '../../../../common/base/process-wide.js'
-import { indexOf } from './node-index.js'
 import type { Permit, RunState } from './run.js'
+import { indexOf } from './step-index.js'
 
-/** Stands for the run itself, whose permits and events are stored without the number of a node. */
+/** Stands for the run itself, whose permits and events are stored without the number of a step. */
 export const WHOLE_RUN = undefined
 
-/** What a permit is for: the node with this number, or the run as a whole. */
+/** What a permit is for: the step with this number, or the run as a whole. */
 export type Holder = number | typeof WHOLE_RUN
 
 const indexes = processWide('permitIndexes', new WeakMap<RunState['nodes'], PermitIndex>())
@@ -28,7 +28,7 @@ class PermitIndex {
   readonly #run: RunState
   readonly #bySerial = new Map<number, Permit>()
   readonly #byHolder = new Map<Holder, readonly Permit[]>()
-  /** The numbers of the changed nodes. The set is shared with the run's `NodeIndex`, which adds to it. */
+  /** The numbers of the changed steps. The set is shared with the run's `StepIndex`, which adds to it. */
   readonly #changed: Set<number>
 
   constructor(run: RunState) {

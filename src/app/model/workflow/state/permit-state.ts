@@ -1,18 +1,18 @@
 /**
  * Derives from a run's state which permits it needs. Work that has limits must get a permit from each of them before it
- * may start, and is a *waiter* until then. That work is either one attempt of a step, or the run as a whole.
+ * may start. That work is either one attempt of a step, or the run as a whole.
  *
  * A `Permit` is stored from its request on, and has a `grant` once it is granted. A `Holder` is the number of a step,
  * or `WHOLE_RUN`.
  */
 
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import { type LimitSpec, limiterIdOf } from '../../limit/protocol.js'
-import type { NodeSpec } from '../graphs/graph.js'
-import { indexOf } from './node-index.js'
+import type { StepSpec } from '../graphs/graph.js'
 import { type Holder, permitIndexOf, WHOLE_RUN } from './permit-index.js'
-import { isFinished, nodeAt, type Permit, type RunState } from './run.js'
-import { isActionNode } from './status.js'
+import { isFinished, type Permit, type RunState, stepAt } from './run.js'
+import { isActionStep } from './status.js'
+import { indexOf } from './step-index.js'
 
 /** The encoded size of a `Permit`, without the id of its limiter. */
 const PERMIT_BYTES = 128
@@ -33,26 +33,26 @@ export function inAcquisitionOrder(specs: readonly LimitSpec[] = [], fairnessKey
   return limits.sort((a, b) => isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1))
 }
 
-export function limitsOf(run: RunState, node: Holder): NeededLimit[] {
-  return inAcquisitionOrder(node === WHOLE_RUN ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
+export function limitsOf(run: RunState, step: Holder): NeededLimit[] {
+  return inAcquisitionOrder(step === WHOLE_RUN ? run.limits : stepAt(run, step).spec.limits, run.fairnessKey)
 }
 
 /** Returns the first limit that a waiter has not been granted. */
-export function nextLimitOf(run: RunState, node: Holder): NeededLimit | undefined {
-  const permits = neededPermitsOf(run, node)
-  return limitsOf(run, node).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
+export function nextLimitOf(run: RunState, step: Holder): NeededLimit | undefined {
+  const permits = neededPermitsOf(run, step)
+  return limitsOf(run, step).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
 }
 
-export function isWaiter(run: RunState, node: Holder): boolean {
-  return node === WHOLE_RUN ? run.isWaiting === true && !isFinished(run.status) : run.nodes[node]?.status === 'waiting'
+export function isWaiter(run: RunState, step: Holder): boolean {
+  return step === WHOLE_RUN ? run.isWaiting === true && !isFinished(run.status) : run.nodes[step]?.status === 'waiting'
 }
 
 /** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
-export function awaitedLimitOf(run: RunState, node: Holder): string | undefined {
-  return isWaiter(run, node) ? nextLimitOf(run, node)?.id : undefined
+export function awaitedLimitOf(run: RunState, step: Holder): string | undefined {
+  return isWaiter(run, step) ? nextLimitOf(run, step)?.id : undefined
 }
 
-/** Returns the numbers of the waiting nodes, or `WHOLE_RUN` alone if the run as a whole is waiting. */
+/** Returns the numbers of the waiting steps, or `WHOLE_RUN` alone if the run as a whole is waiting. */
 export function waitersOf(run: RunState): Holder[] {
   if (run.isWaiting) return isFinished(run.status) ? [] : [WHOLE_RUN]
   return indexOf(run)
@@ -62,7 +62,7 @@ export function waitersOf(run: RunState): Holder[] {
 
 /** Returns the ids of all limits that a run or its steps are waiting for. */
 export function awaitedLimitsOf(run: RunState): string[] {
-  return [...new Set(waitersOf(run).flatMap((node) => nextLimitOf(run, node)?.id ?? []))]
+  return [...new Set(waitersOf(run).flatMap((step) => nextLimitOf(run, step)?.id ?? []))]
 }
 
 /**
@@ -84,26 +84,26 @@ export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasSta
   // A permit that is only for a rate has served its purpose once the work has begun.
   if (hasStarted && !grant?.hasConcurrency) return false
   if (number === undefined) return !isFinished(run.status)
-  const node = run.nodes[number]
-  if (!isActionNode(node)) return false
+  const step = run.nodes[number]
+  if (!isActionStep(step)) return false
   // A waiter collects the permits for its next attempt.
-  if (node.status === 'waiting') return jobNumber === node.jobNumber + 1
+  if (step.status === 'waiting') return jobNumber === step.jobNumber + 1
   // A task that no worker has releases its permit. Otherwise it would keep others waiting for as long as it is stuck.
-  return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
+  return step.status === 'running' && jobNumber === step.jobNumber && !step.hasNoWorker
 }
 
-export function neededPermitsOf(run: RunState, node: Holder): Permit[] {
-  const permits = run.permits === undefined ? [] : permitIndexOf(run).of(node)
+export function neededPermitsOf(run: RunState, step: Holder): Permit[] {
+  const permits = run.permits === undefined ? [] : permitIndexOf(run).of(step)
   return permits.filter((permit) => isNeeded(run, permit))
 }
 
-/** Records whether the current attempt of a node may have started, and so counts toward the rates of its limits. */
-export function setMayHaveStarted(run: RunState, node: Holder, mayHaveStarted: boolean): void {
-  for (const permit of neededPermitsOf(run, node)) permit.mayHaveStarted = mayHaveStarted
+/** Records whether the current attempt of a step may have started, and so counts toward the rates of its limits. */
+export function setMayHaveStarted(run: RunState, step: Holder, mayHaveStarted: boolean): void {
+  for (const permit of neededPermitsOf(run, step)) permit.mayHaveStarted = mayHaveStarted
 }
 
 /** Returns how much the permits of a step may add to the run's state, which counts toward its size limit. */
-export function permitBytesOf({ limits = [] }: NodeSpec, fairnessKey: string): number {
+export function permitBytesOf({ limits = [] }: StepSpec, fairnessKey: string): number {
   return limits.reduce((sum, spec) => sum + PERMIT_BYTES + encode(limiterIdOf(spec, fairnessKey)).length, 0)
 }
 

@@ -1,28 +1,28 @@
 /**
  * The stored state of a workflow run, and small functions that read it.
  *
- * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
+ * No task queue is stored. The tasks to dispatch are exactly the steps whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
  */
 
 import { assert } from '../../../../common/base/assert.js'
 import type { UseCounts } from '../../entity/rows.js'
-import type { Grant, LimitSpec, Position } from '../../limit/protocol.js'
+import type { Grant, LimitSpec, QueuePosition } from '../../limit/protocol.js'
 import type { Priority } from '../../limit/types.js'
 import type { DiscardedSignals, JournalOutcome, Labels, RunStatus, StepError } from '../api/types.js'
-import { isEdge, type NodeInput } from '../graphs/graph.js'
+import { isEdge, type StepInput } from '../graphs/graph.js'
 import type { Versions } from '../graphs/versions.js'
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
+import { hasValue, isActionStep, isSettled, runsOnWorker } from './status.js'
 import {
-  type ActionNode,
-  FUNCTION_NODE,
+  type ActionStep,
   type JoinedStart,
-  type NodeState,
+  MAIN_STEP,
   type SizedValue,
-  type WorkerNode,
-} from './node.js'
-import { hasValue, isActionNode, isSettled, runsOnWorker } from './status.js'
+  type StepState,
+  type WorkerStep,
+} from './step.js'
 
 /**
  * The limit on the total size of a run's input, graph and values. With the limits on its errors and its
@@ -36,10 +36,7 @@ export const VALUES_BYTES_MAX = 512 * 1024
  */
 export const LOSSES_UNTIL_SUSPECT = 2
 
-/**
- * A *permit* is the permission to start, which a concurrency or rate limit grants. A run keeps this record from its
- * request until it releases the permit.
- */
+/** A run keeps this record from its request for a permit until it releases the permit. */
 export interface Permit {
   /** Unique within the run. */
   readonly serial: number
@@ -49,7 +46,7 @@ export interface Permit {
   readonly node?: number
   readonly jobNumber?: number
   /** The request's place in the limiter's queue, if it had to wait. */
-  position?: Position
+  position?: QueuePosition
   grant?: Grant
   /** The work was allowed to begin, so the limiter must count it toward its rate even if no start is reported. */
   mayHaveStarted?: boolean
@@ -81,10 +78,7 @@ export interface FunctionJobId {
  */
 export type SignalKey = readonly [key: string, data: number]
 
-/**
- * What a signal or an update is for. (An *update* is a signal whose sender waits for an answer.) A wait or handler
- * takes those with the same address.
- */
+/** What a signal or an update is for. A wait or handler takes those with the same address. */
 export interface Address {
   readonly name: string
   /**
@@ -117,7 +111,7 @@ export interface Publication extends SizedValue {
   readonly round: number
 }
 
-/** What the run of a workflow function has besides its nodes. */
+/** What the run of a workflow function has besides its steps. */
 export interface FunctionState {
   /**
    * How often the function has continued as new. A *round* lasts until the function returns or continues as new. Each
@@ -166,8 +160,8 @@ export interface FunctionState {
   /** Set if a handler has taken the signal of a start during a step, and the function has not waited again. */
   late?: { readonly name: string }
   /**
-   * The function would have ended on the outcome of `node`, so the signals that had come by `until` are delivered before
-   * any outcome. `count` says how often that outcome has been put off.
+   * The function would have ended on the outcome of the step `node`, so the signals that had come by `until` are
+   * delivered before any outcome. `count` says how often that outcome has been put off.
    */
   offer?: { readonly node: number; readonly until: number; readonly count: number }
   /** The ids and data hashes of the updates that have no answer yet, and of the last few that have one. */
@@ -215,10 +209,10 @@ export interface RunState {
   readonly generation?: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
-  /** The nodes by number. `indexOf` finds those in a given condition, and must be told of new ones. */
-  nodes: Record<number, NodeState>
-  /** Where the run's result comes from: a plain value, or the value of a node. */
-  readonly result: NodeInput
+  /** The steps by number. `indexOf` finds those in a given condition, and must be told of new ones. */
+  nodes: Record<number, StepState>
+  /** Where the run's result comes from: a plain value, or the value of a step. */
+  readonly result: StepInput
   status: RunStatus
   updatedAt: number
   /** The number of restarts. */
@@ -296,15 +290,15 @@ export function sentDataOf({ value, origin }: Pick<JournalOutcome, 'value' | 'or
   return origin?.sent === undefined ? value : origin.sent[0]
 }
 
-/** Returns a run's nodes in the order of their numbers. */
-export function nodesOf({ nodes }: RunState): readonly NodeState[] {
-  // A graph keeps its nodes in an array. A function uses an object, because its steps leave the state and so leave
+/** Returns a run's steps in the order of their numbers. */
+export function allSteps({ nodes }: RunState): readonly StepState[] {
+  // A graph keeps its steps in an array. A function uses an object, because its steps leave the state and so leave
   // gaps.
   return Array.isArray(nodes) ? nodes : Object.values(nodes)
 }
 
-export function actionsOf(run: RunState): ActionNode[] {
-  return nodesOf(run).filter(isActionNode)
+export function actionsOf(run: RunState): ActionStep[] {
+  return allSteps(run).filter(isActionStep)
 }
 
 export function startedRun({ run }: RunEntityState): RunState {
@@ -321,53 +315,53 @@ export function asFunctionRun(run: RunState | undefined): FunctionRun {
   return run
 }
 
-export function nodeAt({ nodes }: RunState, number: number): NodeState {
-  const node = nodes[number]
-  assert(node !== undefined, 'the run has the step')
-  return node
+export function stepAt({ nodes }: RunState, number: number): StepState {
+  const step = nodes[number]
+  assert(step !== undefined, 'the run has the step')
+  return step
 }
 
-export function actionAt({ nodes }: RunState, number: number): ActionNode {
-  const node = nodes[number]
-  assert(isActionNode(node), 'the step does work')
-  return node
+export function actionAt({ nodes }: RunState, number: number): ActionStep {
+  const step = nodes[number]
+  assert(isActionStep(step), 'the step does work')
+  return step
 }
 
-export function workerNodeAt({ nodes }: RunState, number: number): WorkerNode {
-  const node = nodes[number]
-  assert(runsOnWorker(node), 'the step runs on a worker')
-  return node
+export function workerStepAt({ nodes }: RunState, number: number): WorkerStep {
+  const step = nodes[number]
+  assert(runsOnWorker(step), 'the step runs on a worker')
+  return step
 }
 
-export function asKind<Kind extends NodeState['kind']>(
+export function asKind<Kind extends StepState['kind']>(
   kind: Kind,
-  node: NodeState | undefined,
-): Extract<NodeState, { kind: Kind }> {
-  assert(node?.kind === kind, 'the step is of the expected kind')
-  return node as Extract<NodeState, { kind: Kind }>
+  step: StepState | undefined,
+): Extract<StepState, { kind: Kind }> {
+  assert(step?.kind === kind, 'the step is of the expected kind')
+  return step as Extract<StepState, { kind: Kind }>
 }
 
-export function functionNodeOf(run: RunState): WorkerNode {
-  return workerNodeAt(run, FUNCTION_NODE)
+export function mainStepOf(run: RunState): WorkerStep {
+  return workerStepAt(run, MAIN_STEP)
 }
 
-export function isFunctionNode(run: RunState, { number }: Pick<NodeState, 'number'>): boolean {
-  return run.function !== undefined && number === FUNCTION_NODE
+export function isMainStep(run: RunState, { number }: Pick<StepState, 'number'>): boolean {
+  return run.function !== undefined && number === MAIN_STEP
 }
 
 /** Returns the step that a compensation undoes. */
-export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
+export function undoneBy(run: RunState, { spec }: StepState): ActionStep {
   assert(spec.compensates !== undefined, 'the step is a compensation')
   return actionAt(run, spec.compensates)
 }
 
 /** Returns whether the run's output may have chunks of this step, or links to the chunks of this step's children. */
-export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
-  return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
+export function mayHaveOutput({ hasOutput }: RunState, step: StepState): boolean {
+  return runsOnWorker(step) ? step.writer !== undefined : hasOutput === true && step.kind === 'children'
 }
 
-/** Whether the run wants this node to end as soon as possible. */
-export function isStopping(run: RunState, { spec, cancelReason }: NodeState): boolean {
+/** Whether the run wants this step to end as soon as possible. */
+export function isStopping(run: RunState, { spec, cancelReason }: StepState): boolean {
   return cancelReason !== undefined || (run.stop !== undefined && spec.compensates === undefined)
 }
 
@@ -397,7 +391,7 @@ export function hasOutcome(run: RunState): boolean {
  * have ended.
  */
 export function resultOf(run: RunState): unknown {
-  const isInEnding = isFunctionRun(run) && functionNodeOf(run).status !== 'completed'
+  const isInEnding = isFunctionRun(run) && mainStepOf(run).status !== 'completed'
   return isInEnding ? run.function.ending?.value : inputValue(run, run.result)
 }
 
@@ -422,40 +416,40 @@ export function isFinished(status: string): boolean {
   return status !== 'running' && status !== 'stuck'
 }
 
-/** The actions that have this node as an input. */
-export function dependentsOf(run: RunState, node: number): ActionNode[] {
-  return actionsOf(run).filter(({ spec }) => spec.inputs.some((it) => isEdge(it) && it.node === node))
+/** The actions that have this step as an input. */
+export function dependentsOf(run: RunState, stepNumber: number): ActionStep[] {
+  return actionsOf(run).filter(({ spec }) => spec.inputs.some((it) => isEdge(it) && it.node === stepNumber))
 }
 
-/** Whether the value of a node goes into the message of a command, which cannot carry a `LargeValue`. */
-export function feedsCommand(run: RunState, node: NodeState): boolean {
-  return dependentsOf(run, node.number).some(({ spec }) => spec.type === 'command')
+/** Whether the value of a step goes into the message of a command, which cannot carry a `LargeValue`. */
+export function feedsCommand(run: RunState, step: StepState): boolean {
+  return dependentsOf(run, step.number).some(({ spec }) => spec.type === 'command')
 }
 
-/** The nodes that depend on this one, directly or indirectly. */
-export function downstreamOf(run: RunState, origin: number): NodeState[] {
+/** The steps that depend on this one, directly or indirectly. */
+export function downstreamOf(run: RunState, origin: number): StepState[] {
   const reached = new Set([origin])
-  const downstream: NodeState[] = []
-  // One pass is enough, because a node comes after its inputs.
-  for (const node of nodesOf(run)) {
-    if (!node.spec.inputs.some((input) => isEdge(input) && reached.has(input.node))) continue
-    reached.add(node.number)
-    downstream.push(node)
+  const downstream: StepState[] = []
+  // One pass is enough, because a step comes after its inputs.
+  for (const step of allSteps(run)) {
+    if (!step.spec.inputs.some((input) => isEdge(input) && reached.has(input.node))) continue
+    reached.add(step.number)
+    downstream.push(step)
   }
   return downstream
 }
 
 /** Returns the step that the workflow returns, if it has ended without the value that the result requires. */
-export function missingResultOf({ nodes, result }: RunState): NodeState | null {
+export function missingResultOf({ nodes, result }: RunState): StepState | null {
   const source = isEdge(result) && !result.optional ? nodes[result.node]! : null
   return source !== null && isSettled(source) && !hasValue(source) ? source : null
 }
 
 /** Returns the arguments of a step. The inputs from `w.after` are only awaited, and so are left out. */
-export function inputValues(run: RunState, { spec }: NodeState): unknown[] {
+export function inputValues(run: RunState, { spec }: StepState): unknown[] {
   return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }
 
-export function inputValue({ nodes }: RunState, input: NodeInput): unknown {
+export function inputValue({ nodes }: RunState, input: StepInput): unknown {
   return isEdge(input) ? nodes[input.node]!.value : input.value
 }

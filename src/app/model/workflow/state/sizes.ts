@@ -6,11 +6,11 @@
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { appLimits } from '../../entity/limits.js'
-import { encode, encodeChecked } from '../../entity/values.js'
-import type { NodeState } from './node.js'
-import { indexOf } from './node-index.js'
+import { encode, encodeChecked } from '../../entity/values/values.js'
 import { type RunState, VALUES_BYTES_MAX } from './run.js'
 import { hasCompensation, heldBytesOf } from './status.js'
+import type { StepState } from './step.js'
+import { indexOf } from './step-index.js'
 
 /** Turns off the encoder's own size check, so that `sizeOf` can report the run's limit instead. */
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
@@ -28,23 +28,23 @@ export function sizeOf(what: string, value: unknown): number {
 }
 
 /**
- * Returns a `TOO_LARGE` error if giving `node` a value of this size would exceed the run's size limit, otherwise null.
- * The value replaces all that the node holds.
+ * Returns a `TOO_LARGE` error if giving `step` a value of this size would exceed the run's size limit, otherwise null.
+ * The value replaces all that the step holds.
  */
-export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+export function sizeLimitError(run: RunState, step: StepState, bytes: number): HoldfastError | null {
   // Two kinds of result cannot be spilled: a map collects its results in the state, and a compensation reads its step's
   // result from there.
-  const canSpill = run.function !== undefined && node.spec.type !== 'map' && !hasCompensation(node)
-  return canSpill ? null : roomError(run, node, bytes)
+  const canSpill = run.function !== undefined && step.spec.type !== 'map' && !hasCompensation(step)
+  return canSpill ? null : roomError(run, step, bytes)
 }
 
 /** Like `sizeLimitError`, for a value that must stay in the run's state. */
-export function roomError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+export function roomError(run: RunState, step: StepState, bytes: number): HoldfastError | null {
   // A compensation always has room, so that a full run can still be undone. The excess is bounded: the run does not
   // keep the results of compensations, and only one of them has a checkpoint at a time.
-  if (node.spec.compensates !== undefined) return null
-  const availableBytes = availableBytesOf(run) + heldBytesOf(node)
-  return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
+  if (step.spec.compensates !== undefined) return null
+  const availableBytes = availableBytesOf(run) + heldBytesOf(step)
+  return bytes > availableBytes ? tooLarge(`the value of ${step.name}`, bytes, availableBytes) : null
 }
 
 export function availableBytesOf(run: RunState): number {

@@ -4,32 +4,32 @@
  * "Retry by name" in these messages means a `retry` that names the step. One without a name covers only the failed
  * steps that are safe to repeat.
  */
-import { hostLabel } from '../../entity/host-name.js'
+import { hostLabel } from '../../entity/shard/host-name.js'
 import { taskLabel } from '../api/task-label.js'
-import type { ActionNode, ChildrenNode } from './node.js'
 import { isRefused, runsOnWorker } from './status.js'
+import type { ActionStep, ChildrenStep } from './step.js'
 
-export function problemOf(node: ActionNode): string | undefined {
-  if (node.hasNoWorker) return noWorkerMessage(node)
-  if (runsOnWorker(node) && node.overdueOn !== undefined) return overdueMessage(node, node.overdueOn)
+export function problemOf(step: ActionStep): string | undefined {
+  if (step.hasNoWorker) return noWorkerMessage(step)
+  if (runsOnWorker(step) && step.overdueOn !== undefined) return overdueMessage(step, step.overdueOn)
   // A 'children' step starts child runs. It is refused if no host has the versions that its next child requires.
-  if (node.kind === 'children' && isRefused(node)) return refusalMessage(node)
+  if (step.kind === 'children' && isRefused(step)) return refusalMessage(step)
   const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
-  return node.error ?? (node.hasLateResult && late)
+  return step.error ?? (step.hasLateResult && late)
 }
 
-function refusalMessage({ name, spec, children }: ChildrenNode): string {
+function refusalMessage({ name, spec, children }: ChildrenStep): string {
   const problem = `the next run of ${spec.target} cannot start with the code that this run started with`
   const cure = `roll back, or host the old ${spec.target} too and give the new one a higher version`
   return `${problem}: ${children.refusal?.error}; ${cure}. To go on with the new code instead, retry ${name} by name`
 }
 
-function overdueMessage({ name }: ActionNode, host: string): string {
+function overdueMessage({ name }: ActionStep, host: string): string {
   const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${hostLabel(host)}`
   return `${problem}; the run continues once it ends or its host stops, or if you retry or complete ${name} by name`
 }
 
-export function noWorkerMessage({ spec }: ActionNode): string {
+export function noWorkerMessage({ spec }: ActionStep): string {
   // Each version of a workflow function is registered as a task with a generated id, which `taskLabel` turns into
   // readable text. An ordinary task's label is its id. So a label that differs from the id means a function.
   const isWorkflowFunction = taskLabel(spec.target) !== spec.target

@@ -1,13 +1,13 @@
 /**
- * Accounts for the signals that a run has acknowledged and not read (decision 0191). When the run ends, each of them goes
- * to a *successor*, the next run with the same id, or stays visible as *discarded*.
+ * Accounts for the signals that a run has acknowledged and not read (decision 0191). When the run ends, each of them
+ * goes to a successor, or stays visible as *discarded*.
  */
 
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import type { DiscardedSignal, DiscardedSignals } from '../api/types.js'
-import type { JoinedStart, WaitNode } from './node.js'
-import { dependentsOf, isFinished, nodesOf, type QueuedSignal, type RunState, stopOf } from './run.js'
+import { allSteps, dependentsOf, isFinished, type QueuedSignal, type RunState, stopOf } from './run.js'
 import { holdsValue } from './status.js'
+import type { JoinedStart, WaitStep } from './step.js'
 
 /** A run keeps this many of its discarded signals, and counts the older ones. */
 const DISCARDED_MAX = { signals: 100, bytes: 64 * 1024, valueBytes: 16 * 1024 }
@@ -31,14 +31,14 @@ export function unreadSignalsOf(run: RunState): readonly QueuedSignal[] {
 }
 
 function unusedSignalsOfGraph(run: RunState): QueuedSignal[] {
-  return nodesOf(run).flatMap((node) => {
-    if (node.kind !== 'wait' || node.spec.type !== 'signal' || !holdsValue(node) || isUsed(run, node)) return []
-    const { name, value, bytes, updatedAt: at, sent } = node
+  return allSteps(run).flatMap((step) => {
+    if (step.kind !== 'wait' || step.spec.type !== 'signal' || !holdsValue(step) || isUsed(run, step)) return []
+    const { name, value, bytes, updatedAt: at, sent } = step
     return [{ name, value, bytes, at, ...sent }]
   })
 }
 
-function isUsed(run: RunState, { status, number }: WaitNode): boolean {
+function isUsed(run: RunState, { status, number }: WaitStep): boolean {
   if (status !== 'triggered') return false
   return run.status === 'completed' || dependentsOf(run, number).some(({ startedAt }) => startedAt !== undefined)
 }

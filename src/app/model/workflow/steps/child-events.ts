@@ -5,9 +5,9 @@
  */
 
 import type { KeyOrigin, StuckReport } from '../state/child-protocol.js'
-import type { ChildrenNode } from '../state/node.js'
 import type { RunState } from '../state/run.js'
-import type { NodeEvent, StepResult } from './action.js'
+import type { ChildrenStep } from '../state/step.js'
+import type { StepEvent, StepResult } from './action.js'
 import {
   type AddedPage,
   addPage,
@@ -23,7 +23,7 @@ import { storeReport } from './stuck.js'
 
 const REFUSAL_DELAY_MS = { min: 1_000, max: 300_000 }
 
-export interface ChildEvent extends NodeEvent {
+export interface ChildEvent extends StepEvent {
   readonly item: number
   /** The id of the child run. */
   readonly child: string
@@ -41,49 +41,49 @@ export interface ChildFailure extends AttemptFailure {
 }
 
 export const childEvents = {
-  childStarted(node: ChildrenNode, { item }: ChildEvent, run: RunState): void {
-    openChild(run, node, item)
+  childStarted(step: ChildrenStep, { item }: ChildEvent, run: RunState): void {
+    openChild(run, step, item)
   },
-  childCompleted(node: ChildrenNode, e: ChildEvent & ChildResult & StepResult): void {
-    countCompleted(node, e.item)
-    storeResult(node, e.item, e, e.at)
-    if (e.spilledBytes !== undefined) node.spilledBytes = e.spilledBytes
+  childCompleted(step: ChildrenStep, e: ChildEvent & ChildResult & StepResult): void {
+    countCompleted(step, e.item)
+    storeResult(step, e.item, e, e.at)
+    if (e.spilledBytes !== undefined) step.spilledBytes = e.spilledBytes
   },
   /** The step takes its error from the first child that has failed without being cancelled by this run. */
-  childFailed(node: ChildrenNode, e: ChildEvent & ChildFailure, run: RunState): void {
-    const children = node.children
+  childFailed(step: ChildrenStep, e: ChildEvent & ChildFailure, run: RunState): void {
+    const children = step.children
     const child = closeChild(children, e.item)
     children.failed.push(child)
     if (e.keyOrigin !== undefined) keepKeyOrigin(children, e.item, e.keyOrigin)
     if (e.needsUndo) children.uncertain = [...new Set(children.uncertain).add(e.item)]
-    if (e.repeatedSteps) children.repeatedByRetry ??= `${e.repeatedSteps} of ${node.spec.target}/${e.child}`
-    if (!e.isDefinite) node.isUncertain = true
-    if (node.error === null && !e.isExpected) recordError(run, node, e)
+    if (e.repeatedSteps) children.repeatedByRetry ??= `${e.repeatedSteps} of ${step.spec.target}/${e.child}`
+    if (!e.isDefinite) step.isUncertain = true
+    if (step.error === null && !e.isExpected) recordError(run, step, e)
   },
   /** A child could not be built with the versions that this run requires. It is started again after a delay. */
-  childRefused(node: ChildrenNode, { at, item, error }: ChildEvent & { error: string }): void {
-    const children = node.children
+  childRefused(step: ChildrenStep, { at, item, error }: ChildEvent & { error: string }): void {
+    const children = step.children
     const since = children.refusal?.since ?? at
     children.failed.push(closeChild(children, item))
     children.refusal = { error, since }
     // Waiting for as long as the refusals have lasted doubles the delay each time.
-    node.dueAt = at + Math.min(Math.max(at - since, REFUSAL_DELAY_MS.min), REFUSAL_DELAY_MS.max)
+    step.dueAt = at + Math.min(Math.max(at - since, REFUSAL_DELAY_MS.min), REFUSAL_DELAY_MS.max)
   },
   /** An operator has retried a step whose child was refused, and so accepts the present versions. */
-  unpinned(node: ChildrenNode, _: NodeEvent): void {
-    node.children.isUnpinned = true
-    delete node.children.refusal
-    node.dueAt = null
+  unpinned(step: ChildrenStep, _: StepEvent): void {
+    step.children.isUnpinned = true
+    delete step.children.refusal
+    step.dueAt = null
   },
-  childStuck(node: ChildrenNode, e: ChildEvent & { report: StuckReport }, run: RunState): void {
-    storeReport(run, node, e.item, e.report)
+  childStuck(step: ChildrenStep, e: ChildEvent & { report: StuckReport }, run: RunState): void {
+    storeReport(run, step, e.item, e.report)
   },
   /** A child is no longer stuck. */
-  childResumed(node: ChildrenNode, { item }: ChildEvent, run: RunState): void {
-    storeReport(run, node, item, null)
+  childResumed(step: ChildrenStep, { item }: ChildEvent, run: RunState): void {
+    storeReport(run, step, item, null)
   },
   /** Some results of a map were stored outside the run, in a page with this key, to make room. */
-  resultsOffloaded(node: ChildrenNode, e: NodeEvent & AddedPage): void {
-    addPage(node.children, e)
+  resultsOffloaded(step: ChildrenStep, e: StepEvent & AddedPage): void {
+    addPage(step.children, e)
   },
 }

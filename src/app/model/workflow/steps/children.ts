@@ -12,21 +12,21 @@
  * Results that are too large for the run's state are moved to pages, which are stored outside the run.
  */
 
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import { CHILD_ID_PREFIX, CHILDREN_MAX } from '../graphs/graph.js'
 import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../rows/large-values.js'
 import type { ChildTag, KeyOrigin } from '../state/child-protocol.js'
 import { digest } from '../state/digest.js'
+import { actionAt, asKind, inputValue, inputValues, isStopping, type RunState, stepAt, undoneBy } from '../state/run.js'
+import { awaitsLastPage, setStatus, touch } from '../state/status.js'
 import {
   type Child,
   type Children,
-  type ChildrenNode,
-  type NodeState,
+  type ChildrenStep,
   noChildren,
   type SizedValue,
-} from '../state/node.js'
-import { actionAt, asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../state/run.js'
-import { awaitsLastPage, setStatus, touch } from '../state/status.js'
+  type StepState,
+} from '../state/step.js'
 import { awaitDecision, recordError } from './errors.js'
 
 /**
@@ -63,8 +63,8 @@ export function childIdPrefixOf({ cause }: RunState): string {
 }
 
 /** Derives a child's id from the causes of the run and the step, so that a repeated start gets the same id. */
-export function generatedChildId(run: RunState, node: number, [item, attempt]: Child): string {
-  const step = digest('id', run.cause, actionAt(run, node).cause, attempt).slice(0, ID_LENGTHS.step)
+export function generatedChildId(run: RunState, stepNumber: number, [item, attempt]: Child): string {
+  const step = digest('id', run.cause, actionAt(run, stepNumber).cause, attempt).slice(0, ID_LENGTHS.step)
   return `${childIdPrefixOf(run)}${step}.${item}`
 }
 
@@ -74,70 +74,70 @@ export function isGeneratedChildId(id: string): boolean {
 }
 
 /** Returns the id that the workflow's code has chosen for a child, or else the generated one. */
-export function childId(run: RunState, node: number, child: Child): string {
-  return run.nodes[node]?.spec.childId ?? generatedChildId(run, node, child)
+export function childId(run: RunState, stepNumber: number, child: Child): string {
+  return run.nodes[stepNumber]?.spec.childId ?? generatedChildId(run, stepNumber, child)
 }
 
 /** Returns what a child sends back with each message, so that the run can find its step. */
-export function childTag(run: RunState, { number, spec }: ChildrenNode, child: Child): ChildTag {
+export function childTag(run: RunState, { number, spec }: ChildrenStep, child: Child): ChildTag {
   return spec.childId === undefined ? number : { node: number, generatedId: generatedChildId(run, number, child) }
 }
 
-/** Prepares a node that has become ready, or is being retried. */
-export function prepareChildren(run: RunState, node: ChildrenNode): void {
-  const { type, compensates } = node.spec
-  const { children } = node
+/** Prepares a step that has become ready, or is being retried. */
+export function prepareChildren(run: RunState, step: ChildrenStep): void {
+  const { type, compensates } = step.spec
+  const { children } = step
   delete children.repeatedByRetry
   if (type !== 'map') return
-  const items = itemsOf(run, node)
+  const items = itemsOf(run, step)
   const length = lengthOf(items)
   if (length !== undefined && length <= CHILDREN_MAX) {
-    children.total = compensates === undefined ? length : undoneMapOf(run, node).next
-    if (compensates !== undefined) children.deferred ??= [...uncertainItemsToUndo(run, node)]
-    return skipUncompletedItems(run, node)
+    children.total = compensates === undefined ? length : undoneMapOf(run, step).next
+    if (compensates !== undefined) children.deferred ??= [...uncertainItemsToUndo(run, step)]
+    return skipUncompletedItems(run, step)
   }
   const problem = length === undefined ? `a value of type ${typeof items}` : `${length} items`
   const error = `w.map was given ${problem}; expected an array of at most ${CHILDREN_MAX} items (nest maps for more)`
-  recordError(run, node, { error, isDefinite: true })
+  recordError(run, step, { error, isDefinite: true })
 }
 
 /** Makes a compensating map that has ended run again for the given items, and for no others. */
-export function reopenItems(run: RunState, node: ChildrenNode, items: readonly number[]): void {
-  const total = undoneMapOf(run, node).next
-  const completed = Math.max(0, node.children.completed - items.length)
-  const failed = items.map((item): Child => [item, node.jobNumber])
-  node.children = { ...noChildren(), total, next: total, completed, failed, deferred: [] }
+export function reopenItems(run: RunState, step: ChildrenStep, items: readonly number[]): void {
+  const total = undoneMapOf(run, step).next
+  const completed = Math.max(0, step.children.completed - items.length)
+  const failed = items.map((item): Child => [item, step.jobNumber])
+  step.children = { ...noChildren(), total, next: total, completed, failed, deferred: [] }
 }
 
-/** Returns the item that a running node may start now, or null. */
-export function nextItem(run: RunState, node: ChildrenNode): number | null {
-  const { open, failed, next, total } = node.children
+/** Returns the item that a running step may start now, or null. */
+export function nextItem(run: RunState, step: ChildrenStep): number | null {
+  const { open, failed, next, total } = step.children
   // `dueAt` is set while the step backs off, because a child could not start with the required versions of the code.
-  if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
-  if (open.length >= (node.spec.concurrency ?? 1)) return null
+  if (step.error !== null || step.dueAt !== null || isStopping(run, step)) return null
+  if (open.length >= (step.spec.concurrency ?? 1)) return null
   // The items that are being retried go first.
   const [retriedItem] = failed[0] ?? []
   if (retriedItem !== undefined) return retriedItem
   return next < total ? next : null
 }
 
-export function childInput(run: RunState, node: ChildrenNode, item: number): unknown {
-  if (node.spec.type === 'map') return itemAt(itemsOf(run, node), item)
-  return inputValues(run, node)[0]
+export function childInput(run: RunState, step: ChildrenStep, item: number): unknown {
+  if (step.spec.type === 'map') return itemAt(itemsOf(run, step), item)
+  return inputValues(run, step)[0]
 }
 
 /** Records that the child for an item from `nextItem` has been started. */
-export function openChild(run: RunState, node: ChildrenNode, item: number): void {
-  const children = node.children
-  children.open.push([item, node.jobNumber])
+export function openChild(run: RunState, step: ChildrenStep, item: number): void {
+  const children = step.children
+  children.open.push([item, step.jobNumber])
   const isRetry = item < children.next
   if (isRetry) {
     children.failed.shift()
     return
   }
   children.next++
-  if (collectsResults(node)) children.results.push(undefined)
-  skipUncompletedItems(run, node)
+  if (collectsResults(step)) children.results.push(undefined)
+  skipUncompletedItems(run, step)
 }
 
 /** Removes an item from the open children, and returns its child. */
@@ -171,10 +171,10 @@ export function keyOriginOf({ keyOrigins }: Children, item: number): KeyOrigin |
   return origin
 }
 
-export function storeResult(node: ChildrenNode, item: number, result: ChildResult, at: number): void {
-  const children = node.children
-  if (result.ends !== undefined) finishChildren(node, result, at)
-  else if (collectsResults(node)) {
+export function storeResult(step: ChildrenStep, item: number, result: ChildResult, at: number): void {
+  const children = step.children
+  if (result.ends !== undefined) finishChildren(step, result, at)
+  else if (collectsResults(step)) {
     children.results[item] = result.value
     children.bytes += result.bytes
     if (result.needsPages) children.largeBytes = (children.largeBytes ?? 0) + largeBytesOf(result.value)
@@ -195,51 +195,51 @@ export function addPage(children: Children, { page, items, bytes, pagesHash }: A
   if (pagesHash !== undefined) children.pagesHash = pagesHash
 }
 
-/** Ends a running node once it has no open child, and will start no more. */
-export function advanceChildren(run: RunState, node: ChildrenNode, at: number): void {
-  const { open, failed, next, total, deferred } = node.children
-  if (node.status !== 'running' || open.length > 0) return
-  touch(node)
+/** Ends a running step once it has no open child, and will start no more. */
+export function advanceChildren(run: RunState, step: ChildrenStep, at: number): void {
+  const { open, failed, next, total, deferred } = step.children
+  if (step.status !== 'running' || open.length > 0) return
+  touch(step)
   const isExhausted = next >= total && failed.length === 0
-  if (node.error !== null) {
-    node.failures++
-    setStatus(node, 'stuck', at)
+  if (step.error !== null) {
+    step.failures++
+    setStatus(step, 'stuck', at)
   } else if (isExhausted && deferred?.length) {
     // A compensating map has undone all the completed items. Only the deferred ones are left, whose effect is unknown.
     // They are put into `failed`, the queue of the items to start again. With `onUnknown: 'run'` they start at once.
     // Otherwise the step waits for an operator's retry.
-    if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
-    for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
+    if (step.spec.onUnknown !== 'run') awaitDecision(run, step, at, { items: deferred })
+    for (const item of deferred.splice(0)) failed.push([item, step.jobNumber])
   } else if (isExhausted) {
-    if (!awaitsLastPage(node)) finishChildren(node, collectedResults(node), at)
-  } else if (isStopping(run, node)) setStatus(node, 'cancelled', at)
+    if (!awaitsLastPage(step)) finishChildren(step, collectedResults(step), at)
+  } else if (isStopping(run, step)) setStatus(step, 'cancelled', at)
 }
 
-/** Lists the completed items of a node that has no open child. */
+/** Lists the completed items of a step that has no open child. */
 export function completedItems({ next, failed }: Children): number[] {
   const failedItems = new Set(failed.map(([item]) => item))
   return Array.from({ length: next }, (_, item) => item).filter((item) => !failedItems.has(item))
 }
 
 /** Lists the items that a compensating map has to deal with although they have not completed. */
-export function uncertainItemsToUndo(run: RunState, node: ChildrenNode): readonly number[] {
-  return node.spec.onUnknown === 'skip' ? [] : (undoneMapOf(run, node).uncertain ?? [])
+export function uncertainItemsToUndo(run: RunState, step: ChildrenStep): readonly number[] {
+  return step.spec.onUnknown === 'skip' ? [] : (undoneMapOf(run, step).uncertain ?? [])
 }
 
-/** Sets the value of a node, which replaces its intermediate results. */
-export function finishChildren(node: ChildrenNode, result: ChildResult, at: number): void {
-  setStatus(node, result.ends ?? 'completed', at, result)
-  node.children.results = []
-  node.children.bytes = 0
-  delete node.children.largeBytes
-  delete node.children.lastPage
-  delete node.children.pagesHash
+/** Sets the value of a step, which replaces its intermediate results. */
+export function finishChildren(step: ChildrenStep, result: ChildResult, at: number): void {
+  setStatus(step, result.ends ?? 'completed', at, result)
+  step.children.results = []
+  step.children.bytes = 0
+  delete step.children.largeBytes
+  delete step.children.lastPage
+  delete step.children.pagesHash
 }
 
-function collectedResults(node: ChildrenNode): SizedValue {
-  const { results, bytes, lastPage, pagesHash, largeBytes, total } = node.children
-  // A size of 0 would mean that the node has no value, but a map of no items has one.
-  if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: Math.max(bytes, 1) }
+function collectedResults(step: ChildrenStep): SizedValue {
+  const { results, bytes, lastPage, pagesHash, largeBytes, total } = step.children
+  // A size of 0 would mean that the step has no value, but a map of no items has one.
+  if (lastPage === undefined) return { value: collectsResults(step) ? results : undefined, bytes: Math.max(bytes, 1) }
   const value: LargeValue = {
     $largeValue: {
       key: [...lastPage],
@@ -252,13 +252,13 @@ function collectedResults(node: ChildrenNode): SizedValue {
   return { value, bytes: encode(value).length }
 }
 
-function collectsResults({ spec }: ChildrenNode): boolean {
+function collectsResults({ spec }: ChildrenStep): boolean {
   return spec.type === 'map' && spec.collect !== false
 }
 
 /** A map that compensates another map uses that map's list. */
-function itemsOf(run: RunState, { spec }: ChildrenNode): unknown {
-  const { inputs } = spec.compensates === undefined ? spec : nodeAt(run, spec.compensates).spec
+function itemsOf(run: RunState, { spec }: ChildrenStep): unknown {
+  const { inputs } = spec.compensates === undefined ? spec : stepAt(run, spec.compensates).spec
   return inputValue(run, inputs[0]!)
 }
 
@@ -266,13 +266,13 @@ function itemsOf(run: RunState, { spec }: ChildrenNode): unknown {
  * Makes a compensating map skip the items that have failed in the map that it undoes. Such an item has either undone
  * its own work, or is in `deferred` and is dealt with at the end.
  */
-function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): void {
+function skipUncompletedItems(run: RunState, { spec, children }: ChildrenStep): void {
   if (spec.type !== 'map' || spec.compensates === undefined) return
   const { failed } = asKind('children', run.nodes[spec.compensates]).children
   while (failed.some(([item]) => item === children.next)) children.next++
 }
 
-export function countCompleted({ children, dueAt }: ChildrenNode, item: number): void {
+export function countCompleted({ children, dueAt }: ChildrenStep, item: number): void {
   // A refusal records that a child could not start, because no host had the required versions of the code. A completed
   // child shows that this is over, even if the reply to its start has not arrived yet. But if `dueAt` is set, another
   // item has been refused since, and the refusal stays.
@@ -283,13 +283,13 @@ export function countCompleted({ children, dueAt }: ChildrenNode, item: number):
   if (children.uncertain) children.uncertain = children.uncertain.filter((each) => each !== item)
 }
 
-/** Returns the children of the map that `node` compensates. */
-export function undoneMapOf(run: RunState, node: ChildrenNode): Children {
-  return asKind('children', undoneBy(run, node)).children
+/** Returns the children of the map that `step` compensates. */
+export function undoneMapOf(run: RunState, step: ChildrenStep): Children {
+  return asKind('children', undoneBy(run, step)).children
 }
 
 /** Makes a step tell its open children, if it has any, to stop. */
-export function stopChildren(node: NodeState): void {
-  if (node.kind === 'children') node.children.toStop = [...node.children.open]
-  touch(node)
+export function stopChildren(step: StepState): void {
+  if (step.kind === 'children') step.children.toStop = [...step.children.open]
+  touch(step)
 }

@@ -4,14 +4,14 @@
  * A step's `error` is a short message. Its `failure` also has the error's name, code, stack and fields.
  */
 
-import { encode } from '../../entity/values.js'
+import { encode } from '../../entity/values/values.js'
 import type { StepError, TaskFailure } from '../api/types.js'
 import { shrinkFailure, toStepError } from '../errors/failure.js'
-import { type ActionNode, FUNCTION_NODE, type NodeState } from '../state/node.js'
-import { isFunctionStep } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
 import { type RunState, undoneBy } from '../state/run.js'
 import { setStatus, touch } from '../state/status.js'
+import { type ActionStep, MAIN_STEP, type StepState } from '../state/step.js'
+import { isFunctionStep } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 
 /** The messages of all steps share this many characters equally. */
 const ERRORS_LENGTH_MAX = 30_000
@@ -32,21 +32,21 @@ export interface AttemptFailure {
 }
 
 /** Stores a step's message, cut to its share of the room, and as much of its failure as fits or is needed. */
-export function recordError(run: RunState, node: ActionNode, { error, failure, isDefinite }: AttemptFailure): void {
+export function recordError(run: RunState, step: ActionStep, { error, failure, isDefinite }: AttemptFailure): void {
   const index = indexOf(run)
   const steps = index.total('nodes')
-  node.error = error.slice(0, ERRORS_LENGTH_MAX / steps).toWellFormed()
-  if (!isDefinite) node.isUncertain = true
-  delete node.failure
-  delete node.wholeFailure
-  if (failure !== undefined && hasRoomFor(run, failure)) node.failure = failure
+  step.error = error.slice(0, ERRORS_LENGTH_MAX / steps).toWellFormed()
+  if (!isDefinite) step.isUncertain = true
+  delete step.failure
+  delete step.wholeFailure
+  if (failure !== undefined && hasRoomFor(run, failure)) step.failure = failure
   // The steps after a catch may branch on the name or the code.
-  else if (failure !== undefined && isCaught(run, node)) node.failure = shrinkFailure(failure, steps)
+  else if (failure !== undefined && isCaught(run, step)) step.failure = shrinkFailure(failure, steps)
   // A workflow function must receive the whole error, however many other steps have failed. So a final failure that was
   // truncated is also kept in `wholeFailure`, which the commit then moves to a row.
-  const isForFunction = run.function !== undefined && isFunctionStep(node) && node.status !== 'retrying'
-  if (failure !== undefined && node.failure?.isTruncated && isForFunction) node.wholeFailure = failure
-  touch(node)
+  const isForFunction = run.function !== undefined && isFunctionStep(step) && step.status !== 'retrying'
+  if (failure !== undefined && step.failure?.isTruncated && isForFunction) step.wholeFailure = failure
+  touch(step)
 }
 
 function hasRoomFor(run: RunState, failure: TaskFailure): boolean {
@@ -64,28 +64,28 @@ function hasRoomFor(run: RunState, failure: TaskFailure): boolean {
  */
 export function awaitDecision(
   run: RunState,
-  node: ActionNode,
+  step: ActionStep,
   at: number,
   { finding = 'may have taken effect', items }: { finding?: string; items?: readonly number[] } = {},
 ): void {
-  const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
-  const error = `${undoneBy(run, node).name} ${finding}; ${advice}`
-  setStatus(node, 'stuck', at)
-  recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
-  node.awaitsDecision = true
+  const advice = `retry ${step.name} by name to undo it, or complete ${step.name} if there is nothing to undo`
+  const error = `${undoneBy(run, step).name} ${finding}; ${advice}`
+  setStatus(step, 'stuck', at)
+  recordError(run, step, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
+  step.awaitsDecision = true
 }
 
-export function stepErrorOf({ name, error, failure, wholeFailure }: ActionNode): StepError {
+export function stepErrorOf({ name, error, failure, wholeFailure }: ActionStep): StepError {
   if (typeof wholeFailure === 'object') return toStepError(name, wholeFailure)
   return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
 }
 
 /** Whether the failure of a step goes to the workflow's own code, instead of making the run stuck or failing it. */
-export function isCaught(run: RunState, node: NodeState): boolean {
+export function isCaught(run: RunState, step: StepState): boolean {
   // A workflow function receives the failure of every step, and may then catch it. Nothing catches a failure of the
   // function itself.
-  if (run.function !== undefined) return node.number !== FUNCTION_NODE
+  if (run.function !== undefined) return step.number !== MAIN_STEP
   return indexOf(run)
-    .dependentsOf(node)
+    .dependentsOf(step)
     .some(({ spec }) => spec.type === 'catch')
 }

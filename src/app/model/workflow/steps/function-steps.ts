@@ -10,20 +10,20 @@
  */
 
 import type { CancelReason } from '../api/types.js'
-import type { ActionNode, NodeState } from '../state/node.js'
-import { isFunctionStep } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
-import { type FunctionRun, type FunctionState, functionNodeOf, nodesOf, type RunState } from '../state/run.js'
+import { allSteps, type FunctionRun, type FunctionState, mainStepOf, type RunState } from '../state/run.js'
 import {
   childrenOf,
   hasCompensation,
   hasFailed,
-  isActionNode,
+  isActionStep,
   isInDoubt,
   isSettled,
   setStatus,
   touch,
 } from '../state/status.js'
+import type { ActionStep, StepState } from '../state/step.js'
+import { isFunctionStep } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { stopChildren } from './children.js'
 import { outcomeOf } from './compensation.js'
 import { recordError, stepErrorOf } from './errors.js'
@@ -33,8 +33,8 @@ export const WARNINGS_MAX = 10
 const WARNING_LENGTH_MAX = 600
 
 /** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
-export function functionSteps(run: RunState): NodeState[] {
-  return nodesOf(run).filter(isFunctionStep)
+export function functionSteps(run: RunState): StepState[] {
+  return allSteps(run).filter(isFunctionStep)
 }
 
 /**
@@ -53,93 +53,93 @@ export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean 
 
 /** Whether the function cannot take a turn until its next attempt, a repair or a deploy. */
 export function isBroken(run: FunctionRun): boolean {
-  const functionNode = functionNodeOf(run)
-  return hasFailed(functionNode) || functionNode.hasNoWorker
+  const mainStep = mainStepOf(run)
+  return hasFailed(mainStep) || mainStep.hasNoWorker
 }
 
 /** Queues the outcome of a step for the function, if the step has just ended. */
-export function collectOutcome(run: FunctionRun, node: NodeState, at: number): void {
+export function collectOutcome(run: FunctionRun, step: StepState, at: number): void {
   const state = run.function
   // An operator has repaired the step, or the function no longer waits for a repair.
-  if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.phase.name !== 'active')) delete node.delivery
-  if (node.delivery !== undefined || isInDoubt(node)) return
-  if (isActionNode(node)) settleFailure(run, node, at)
+  if (step.delivery === 'uncaught' && (step.status !== 'stuck' || state.phase.name !== 'active')) delete step.delivery
+  if (step.delivery !== undefined || isInDoubt(step)) return
+  if (isActionStep(step)) settleFailure(run, step, at)
   // A cancelled child that is stuck in its compensations can have no new effect. It counts as ended, so that the parent
   // can go on to its own compensations.
-  const hasEnded = isSettled(node) || (node.cancelReason !== undefined && isStuckUndoing(node))
+  const hasEnded = isSettled(step) || (step.cancelReason !== undefined && isStuckUndoing(step))
   if (!hasEnded) return
-  if (node.cancelReason === 'race') warnIfSucceeded(run, node)
-  if (node.leftBehind !== undefined) return closeLeftBehind(run, node)
-  if (state.phase.name === 'closed') return closeStep(run, node, 'abandoned')
-  node.delivery = 'ready'
-  touch(node)
-  state.ready.push(node.number)
+  if (step.cancelReason === 'race') warnIfSucceeded(run, step)
+  if (step.leftBehind !== undefined) return closeLeftBehind(run, step)
+  if (state.phase.name === 'closed') return closeStep(run, step, 'abandoned')
+  step.delivery = 'ready'
+  touch(step)
+  state.ready.push(step.number)
   state.wakeups++
 }
 
 /** The round that asked for the step is over. Unlike an abandoned outcome, this one is not delivered after a restart either. */
-function closeLeftBehind(run: FunctionRun, node: NodeState): void {
-  const hasFailedByItself = isActionNode(node) && node.status === 'failed' && node.cancelReason === undefined
+function closeLeftBehind(run: FunctionRun, step: StepState): void {
+  const hasFailedByItself = isActionStep(step) && step.status === 'failed' && step.cancelReason === undefined
   if (hasFailedByItself)
-    warn(run, `the step ${node.name} failed after its round had ended: ${stepErrorOf(node).message}`)
-  closeStep(run, node, 'delivered')
+    warn(run, `the step ${step.name} failed after its round had ended: ${stepErrorOf(step).message}`)
+  closeStep(run, step, 'delivered')
 }
 
 /** Makes a failure final, so that the function receives it instead of waiting for a repair. */
-function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
+function settleFailure(run: FunctionRun, step: ActionStep, at: number): void {
   // The step has succeeded, and only its result could not be stored. If the function got an error, its `catch` block
   // would assume that the work was not done. So the step waits for a repair instead.
-  const isAwaited = run.function.phase.name !== 'closed' && node.leftBehind === undefined
-  if (node.isResultLost && node.status === 'stuck' && isAwaited) return
-  if (node.status === 'stuck') setStatus(node, 'failed', at)
-  if (node.status === 'skipped') failSkipped(run, node, at)
+  const isAwaited = run.function.phase.name !== 'closed' && step.leftBehind === undefined
+  if (step.isResultLost && step.status === 'stuck' && isAwaited) return
+  if (step.status === 'stuck') setStatus(step, 'failed', at)
+  if (step.status === 'skipped') failSkipped(run, step, at)
 }
 
-function failSkipped(run: RunState, node: ActionNode, at: number): void {
-  const error = `${node.name} was skipped, which only a step of a graph can be; return a value instead of SkipBranch`
-  setStatus(node, 'failed', at)
-  recordError(run, node, { error, failure: { name: 'SkipBranch', message: error }, isDefinite: true })
+function failSkipped(run: RunState, step: ActionStep, at: number): void {
+  const error = `${step.name} was skipped, which only a step of a graph can be; return a value instead of SkipBranch`
+  setStatus(step, 'failed', at)
+  recordError(run, step, { error, failure: { name: 'SkipBranch', message: error }, isDefinite: true })
 }
 
 /** Records that the function expects nothing more of a step. Its value is dropped, unless a compensation may need it. */
-export function closeStep(run: FunctionRun, node: NodeState, delivery: 'delivered' | 'abandoned'): void {
+export function closeStep(run: FunctionRun, step: StepState, delivery: 'delivered' | 'abandoned'): void {
   const state = run.function
-  if (delivery === 'abandoned') warnIfFailed(run, node)
-  if (node.delivery === 'ready') state.ready.splice(state.ready.indexOf(node.number), 1)
-  node.delivery = delivery
-  touch(node)
-  if (hasCompensation(node)) return
-  node.value = undefined
-  node.bytes = 0
+  if (delivery === 'abandoned') warnIfFailed(run, step)
+  if (step.delivery === 'ready') state.ready.splice(state.ready.indexOf(step.number), 1)
+  step.delivery = delivery
+  touch(step)
+  if (hasCompensation(step)) return
+  step.value = undefined
+  step.bytes = 0
 }
 
 /** Asks a step to end. It stops like the steps of a stopping run, and the function receives its outcome as usual. */
-export function cancelStep(run: FunctionRun, node: NodeState, reason: CancelReason): void {
-  if (node.cancelReason !== undefined) return
-  if (isSettled(node)) {
-    if (reason === 'race') warnIfSucceeded(run, node)
+export function cancelStep(run: FunctionRun, step: StepState, reason: CancelReason): void {
+  if (step.cancelReason !== undefined) return
+  if (isSettled(step)) {
+    if (reason === 'race') warnIfSucceeded(run, step)
     return
   }
-  node.cancelReason = reason
-  stopChildren(node)
+  step.cancelReason = reason
+  stopChildren(step)
   run.function.wakeups++
 }
 
-function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
+function warnIfSucceeded(run: FunctionRun, step: StepState): void {
   // A step with `lostRace` is undone by its compensation.
-  if (!isActionNode(node) || node.lostRace !== undefined) return
-  if (node.status === 'completed' || node.isResultLost || childrenOf(node)?.completed)
-    warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
+  if (!isActionStep(step) || step.lostRace !== undefined) return
+  if (step.status === 'completed' || step.isResultLost || childrenOf(step)?.completed)
+    warn(run, `${step.name} lost a race, but had its effect anyway; check whether that must be undone`)
 }
 
 /**
  * Warns if a step has failed after its function returned, because the function will never learn of that failure. The
  * run is about to complete, so nothing else would show that a part of its work has not been done.
  */
-function warnIfFailed(run: FunctionRun, node: NodeState): void {
+function warnIfFailed(run: FunctionRun, step: StepState): void {
   const { ending, unwinding } = run.function
-  if (ending === undefined || unwinding !== undefined || node.cancelReason !== undefined) return
-  if (isActionNode(node) && node.status === 'failed') warn(run, unhandledFailure(node.name, stepErrorOf(node).message))
+  if (ending === undefined || unwinding !== undefined || step.cancelReason !== undefined) return
+  if (isActionStep(step) && step.status === 'failed') warn(run, unhandledFailure(step.name, stepErrorOf(step).message))
 }
 
 export function unhandledFailure(step: string, message: string): string {
@@ -159,21 +159,21 @@ export function shortenWarning(message: string): string {
  * Takes a step out of the state. If it may have had an effect, `firstEffect` remembers that. Should the run fail later,
  * it must tell its parent that it has left effects behind.
  */
-export function removeStep(run: FunctionRun, node: NodeState): void {
-  const hasRun = isActionNode(node) && node.startedAt !== undefined
-  if (hasRun && (isInDoubt(node) || outcomeOf(node).status !== 'failed')) run.function.firstEffect ??= node.name
-  indexOf(run).remove(node)
+export function removeStep(run: FunctionRun, step: StepState): void {
+  const hasRun = isActionStep(step) && step.startedAt !== undefined
+  if (hasRun && (isInDoubt(step) || outcomeOf(step).status !== 'failed')) run.function.firstEffect ??= step.name
+  indexOf(run).remove(step)
 }
 
 /** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
 export function loseJob(run: FunctionRun, at: number): void {
   if (run.function.job === undefined) return
   delete run.function.job
-  for (const node of indexOf(run).members('runningInline')) {
-    node.isUncertain = true
-    delete node.overdueOn
-    touch(node)
+  for (const step of indexOf(run).members('runningInline')) {
+    step.isUncertain = true
+    delete step.overdueOn
+    touch(step)
     // The lost attempt may have counted toward the rates of its limits, so the next one needs new permits.
-    if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
+    if (step.spec.limits !== undefined) setStatus(step, 'waiting', at)
   }
 }

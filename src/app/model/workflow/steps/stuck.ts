@@ -12,11 +12,11 @@
 
 import type { StuckCause } from '../api/types.js'
 import type { StuckReport } from '../state/child-protocol.js'
-import type { ActionNode, ChildrenNode, NodeState, StuckChild } from '../state/node.js'
-import { isForwardStep } from '../state/node-groups.js'
-import { indexOf } from '../state/node-index.js'
-import { asKind, isStopping, nodesOf, type RunState, stopOf } from '../state/run.js'
+import { allSteps, asKind, isStopping, type RunState, stopOf } from '../state/run.js'
 import { childrenOf, isInDoubt, isOverdue, isRefused, isSafeToRetry, isSettled } from '../state/status.js'
+import type { ActionStep, ChildrenStep, StepState, StuckChild } from '../state/step.js'
+import { isForwardStep } from '../state/step-groups.js'
+import { indexOf } from '../state/step-index.js'
 import { problemOf } from '../state/step-problems.js'
 import { childId, forgetStuck } from './children.js'
 
@@ -33,48 +33,48 @@ interface ChildReport extends Omit<StuckReport, 'cause'> {
   readonly cause: StuckCause | undefined
 }
 
-function reportsOf(node: NodeState): ChildReport[] {
-  const stored = childrenOf(node)?.stuck ?? []
+function reportsOf(step: StepState): ChildReport[] {
+  const stored = childrenOf(step)?.stuck ?? []
   return stored.map(([item, repair, phase, cause]) => ({ item, repair, phase, cause }))
 }
 
 /** Returns the status of a run that has not finished. */
 export function openStatusOf(run: RunState): 'stuck' | 'running' {
-  return indexOf(run).find('mayNeedRepair', (node) => repairOf(run, node) !== null) ? 'stuck' : 'running'
+  return indexOf(run).find('mayNeedRepair', (step) => repairOf(run, step) !== null) ? 'stuck' : 'running'
 }
 
 /**
  * Whether all the open children of a step are stuck in their compensations. Those children only undo their work from
  * now on, so the step can have no new effect.
  */
-export function isStuckUndoing(node: NodeState): boolean {
-  const children = childrenOf(node)
-  if (node.status !== 'running' || children?.stuck === undefined) return false
-  return children.stuck.length === children.open.length && reportsOf(node).every(({ phase }) => phase === 'undoing')
+export function isStuckUndoing(step: StepState): boolean {
+  const children = childrenOf(step)
+  if (step.status !== 'running' || children?.stuck === undefined) return false
+  return children.stuck.length === children.open.length && reportsOf(step).every(({ phase }) => phase === 'undoing')
 }
 
 /** Returns the steps that a stopping run waits for before it compensates. */
-export function forwardSteps(run: RunState): NodeState[] {
-  return nodesOf(run).filter(isForwardStep)
+export function forwardSteps(run: RunState): StepState[] {
+  return allSteps(run).filter(isForwardStep)
 }
 
 /**
  * Returns the stuck children of a step. If the step is being cancelled, a child that was stuck while 'working' does not
  * count: the cancellation has yet to reach it, and may free it.
  */
-export function stuckChildren(run: RunState, node: NodeState): readonly ChildReport[] {
-  const stuck = node.status === 'running' ? reportsOf(node) : []
-  return isStopping(run, node) ? stuck.filter(({ phase }) => phase !== 'working') : stuck
+export function stuckChildren(run: RunState, step: StepState): readonly ChildReport[] {
+  const stuck = step.status === 'running' ? reportsOf(step) : []
+  return isStopping(run, step) ? stuck.filter(({ phase }) => phase !== 'working') : stuck
 }
 
 /** Returns the items of the stuck children that a retry would help. */
-export function retryableItems(run: RunState, node: NodeState): number[] {
-  return stuckChildren(run, node).flatMap(({ item, repair }) => (repair === 'retry' ? [item] : []))
+export function retryableItems(run: RunState, step: StepState): number[] {
+  return stuckChildren(run, step).flatMap(({ item, repair }) => (repair === 'retry' ? [item] : []))
 }
 
 /** Stores the last report of an open child. Null says that the child is not stuck. */
-export function storeReport(run: RunState, node: ChildrenNode, item: number, report: StuckReport | null): void {
-  const children = node.children
+export function storeReport(run: RunState, step: ChildrenStep, item: number, report: StuckReport | null): void {
+  const children = step.children
   forgetStuck(children, (each) => each === item)
   if (report === null) return
   const { repair, phase, cause } = report
@@ -89,24 +89,24 @@ export function storeReport(run: RunState, node: ChildrenNode, item: number, rep
 /** Returns the condition of the run `workflow/id`, or null if it is not stuck. */
 export function stuckReportOf(runName: string, run: RunState): StuckReport | null {
   if (run.status !== 'stuck') return null
-  const nodes = indexOf(run).members('mayNeedRepair')
-  const repairs = nodes.map((node) => repairOf(run, node))
+  const steps = indexOf(run).members('mayNeedRepair')
+  const repairs = steps.map((step) => repairOf(run, step))
   const repair = REPAIRS.find((each) => repairs.includes(each))
   if (repair === undefined) return null
-  const node = nodes[repairs.indexOf(repair)]!
-  const error = (problemOf(node) ?? '').slice(0, ERROR_LENGTH_MAX).toWellFormed()
-  const cause = descendantCauseOf(run, node) ?? { ...splitName(runName), step: node.name, error }
+  const step = steps[repairs.indexOf(repair)]!
+  const error = (problemOf(step) ?? '').slice(0, ERROR_LENGTH_MAX).toWellFormed()
+  const cause = descendantCauseOf(run, step) ?? { ...splitName(runName), step: step.name, error }
   return { repair, phase: phaseOf(run), cause }
 }
 
 /** Returns the descendant that a step is stuck on, if any. */
-export function descendantCauseOf(run: RunState, node: NodeState): StuckCause | undefined {
-  const child = mostUrgent(stuckChildren(run, node))
+export function descendantCauseOf(run: RunState, step: StepState): StuckCause | undefined {
+  const child = mostUrgent(stuckChildren(run, step))
   if (child === undefined) return undefined
   const { item, cause } = child
   if (cause !== undefined) return cause
-  const open = asKind('children', node).children.open.find(([each]) => each === item)!
-  return { workflow: node.spec.target, id: childId(run, node.number, open) }
+  const open = asKind('children', step).children.open.find(([each]) => each === item)!
+  return { workflow: step.spec.target, id: childId(run, step.number, open) }
 }
 
 export function describeCause({ workflow, id, step, error }: StuckCause): string {
@@ -114,12 +114,12 @@ export function describeCause({ workflow, id, step, error }: StuckCause): string
 }
 
 /** Returns what would let a step go on, or null if it needs no help. */
-function repairOf(run: RunState, node: ActionNode): StuckReport['repair'] | null {
-  if (node.status === 'stuck' && !isInDoubt(node)) return isSafeToRetry(node) ? 'retry' : 'decision'
-  if (isOverdue(node)) return 'decision'
-  const child = mostUrgent(stuckChildren(run, node))
+function repairOf(run: RunState, step: ActionStep): StuckReport['repair'] | null {
+  if (step.status === 'stuck' && !isInDoubt(step)) return isSafeToRetry(step) ? 'retry' : 'decision'
+  if (isOverdue(step)) return 'decision'
+  const child = mostUrgent(stuckChildren(run, step))
   if (child !== undefined) return child.repair
-  return node.hasNoWorker || isRefused(node) ? 'host' : null
+  return step.hasNoWorker || isRefused(step) ? 'host' : null
 }
 
 /** Picks a child whose repair comes first in `REPAIRS`, and if possible one whose cause is known. */
@@ -132,7 +132,7 @@ function mostUrgent(children: readonly ChildReport[]): ChildReport | undefined {
 
 function phaseOf(run: RunState): StuckReport['phase'] {
   if (run.stop === undefined) return stopOf(run) === undefined ? 'working' : 'stopping'
-  return forwardSteps(run).every((node) => isSettled(node) || isStuckUndoing(node)) ? 'undoing' : 'stopping'
+  return forwardSteps(run).every((step) => isSettled(step) || isStuckUndoing(step)) ? 'undoing' : 'stopping'
 }
 
 function splitName(runName: string): Pick<StuckCause, 'workflow' | 'id'> {

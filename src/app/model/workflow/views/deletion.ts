@@ -1,8 +1,8 @@
 /** Decides whether a run may be deleted. Other runs and entities can still depend on it after it has ended. */
 
 import type { EntityMachine } from '../../entity/machine.js'
-import { indexOf } from '../state/node-index.js'
 import { isFinished, type RunEntityState } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 
 /** Says why a run cannot be deleted yet, or returns null if it can. */
 export function deletionObstacle({ state, pending }: EntityMachine): string | null {

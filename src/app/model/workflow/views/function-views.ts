@@ -5,10 +5,10 @@
  * In the phase 'closed', the function runs no more.
  */
 
-import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import { type Outcome, rejectionOutcome } from '../../entity/calls/outcome.js'
 import { rejection } from '../reducers/context.js'
 import { nextMatch } from '../reducers/inbox.js'
-import { type FunctionRun, functionNodeOf, hasResult, isFinished } from '../state/run.js'
+import { type FunctionRun, hasResult, isFinished, mainStepOf } from '../state/run.js'
 import { isBroken, needsFirstTurn } from '../steps/function-steps.js'
 
 /** The reply to a read of a published value. `version` is 0 if there is none. */
@@ -60,7 +60,7 @@ export function publishedOutcome(
  * signal and then reads a published value must see what the function has made of that signal.
  */
 function isBehind(run: FunctionRun, sinceMs: number): boolean {
-  if (functionNodeOf(run).status !== 'running' || isBroken(run)) return false
+  if (mainStepOf(run).status !== 'running' || isBroken(run)) return false
   // After `continueAsNew` (a round above 0), wait for the new call only if there are signals for it. Otherwise a read
   // of a function that keeps continuing as new might wait for ever.
   const isStarting =

@@ -7,11 +7,11 @@
  * - `root` is the topmost ancestor of a child run, as `workflow/id`.
  */
 
-import type { Listing } from '../../entity/listing.js'
+import type { Listing } from '../../entity/shard/listing.js'
 import { formatLabels } from '../api/labels.js'
 import { rootNameOf } from '../rows/large-values.js'
-import { indexOf } from '../state/node-index.js'
-import { isFinished, nodesOf, type RunEntityState, type RunState } from '../state/run.js'
+import { allSteps, isFinished, type RunEntityState, type RunState } from '../state/run.js'
+import { indexOf } from '../state/step-index.js'
 
 /** The index status of an id that received a call but was never started. Retention deletes it like a finished run. */
 export const ABSENT = 'absent'
@@ -48,6 +48,6 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
 
 function allTasksOf(run: RunState): Set<string> {
   const tasks = new Set<string>()
-  for (const { spec } of nodesOf(run)) if (spec.type === 'task') tasks.add(spec.target)
+  for (const { spec } of allSteps(run)) if (spec.type === 'task') tasks.add(spec.target)
   return tasks
 }

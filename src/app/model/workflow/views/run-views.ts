@@ -1,13 +1,13 @@
 /**
  * Derives the public views of a run from its state and commits: its result, graph and history.
  *
- * `run.graph()` shows both graphs and workflow functions as a list of nodes, one for each step. A function has a node
- * for itself too.
+ * `run.graph()` shows both graphs and workflow functions as a list of nodes, one for each step. That includes a
+ * function's main step.
  */
 
-import type { Commit } from '../../entity/commit.js'
+import { type Outcome, rejectionOutcome } from '../../entity/calls/outcome.js'
 import type { Handler } from '../../entity/definition.js'
-import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
+import type { Commit } from '../../entity/log/commit.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from '../api/types.js'
 import { isEdge } from '../graphs/graph.js'
 import { rejection, runNotFound } from '../reducers/context.js'
@@ -15,34 +15,34 @@ import { isOutputEvent, type outputReducers } from '../reducers/output-events.js
 import { isPermitBookkeeping, type PermitBookkeeping } from '../reducers/permit-reducers.js'
 import { reducers } from '../reducers/reducers.js'
 import type { StuckReport } from '../state/child-protocol.js'
-import type { ActionNode, Child, ChildrenNode, NodeState, WaitNode } from '../state/node.js'
-import { indexOf } from '../state/node-index.js'
 import { WHOLE_RUN } from '../state/permit-index.js'
 import { awaitedLimitOf } from '../state/permit-state.js'
 import {
+  allSteps,
   asFunctionRun,
   hasResult,
   inputValues,
-  isFunctionNode,
+  isMainStep,
   missingResultOf,
-  nodeAt,
-  nodesOf,
   type RunEntityState,
   type RunState,
   resultOf,
   startedRun,
+  stepAt,
   stopOf,
   undoneBy,
 } from '../state/run.js'
 import {
   holdsValue,
-  isActionNode,
+  isActionStep,
   isInDoubt,
   isOverdue,
   isRefused,
   retryWarningOf,
   runsOnWorker,
 } from '../state/status.js'
+import type { ActionStep, Child, ChildrenStep, StepState, WaitStep } from '../state/step.js'
+import { indexOf } from '../state/step-index.js'
 import { problemOf } from '../state/step-problems.js'
 import { divideUnreadSignals } from '../state/unread-signals.js'
 import { childId, uncertainItemsToUndo, undoneMapOf } from '../steps/children.js'
@@ -71,10 +71,10 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
 
 /** Returns null if the run only lacks a host, and so will go on by itself. */
 function stuckReasonOf(workflow: string, id: string, run: RunState): string | null {
-  const node = indexOf(run).find('mayNeedRepair', ({ status }) => status === 'stuck')
-  if (node !== undefined && isFunctionNode(run, node))
-    return `the function of ${id} is stuck until you fix its code, retry the run, or restart it, which repeats steps: ${node.error}`
-  if (node !== undefined) return `${node.name} of ${id} is stuck: ${node.error}`
+  const step = indexOf(run).find('mayNeedRepair', ({ status }) => status === 'stuck')
+  if (step !== undefined && isMainStep(run, step))
+    return `the function of ${id} is stuck until you fix its code, retry the run, or restart it, which repeats steps: ${step.error}`
+  if (step !== undefined) return `${step.name} of ${id} is stuck: ${step.error}`
   const overdue = indexOf(run).find('mayNeedRepair', isOverdue)
   if (overdue !== undefined) return `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`
   const report = stuckReportOf(`${workflow}/${id}`, run)
@@ -99,7 +99,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   const stop = stopOf(run)
   const { warnings = [], published = [] } = run.function ?? {}
   const result = hasResult(run) ? resultOf(run) : undefined
-  const nodes = nodesOf(run).map((node) => nodeOf(run, node))
+  const nodes = allSteps(run).map((step) => graphNodeOf(run, step))
   return {
     workflow,
     id,
@@ -139,83 +139,83 @@ function shownUnreadSignals(run: RunState): RunGraph['unreadSignals'] {
   return run.function === undefined && shown.length === 0 ? undefined : shown
 }
 
-export function nodeOf(run: RunState, node: NodeState): GraphNode {
-  const { name, spec, updatedAt, execution, startedAt, value, asked } = node
+export function graphNodeOf(run: RunState, step: StepState): GraphNode {
+  const { name, spec, updatedAt, execution, startedAt, value, asked } = step
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
-    const source = nodeAt(run, from)
+    const source = stepAt(run, from)
     return { from: source.name, isOptional: optional || source.spec.type === 'restartInput' }
   })
   // The steps of a function have no inputs from other steps, so show the step after whose outcome it was asked for.
   if (asked?.after) inputs.push({ from: asked.after, isOptional: false })
   return {
     name,
-    type: isFunctionNode(run, node) ? 'function' : spec.type,
-    status: shownStatusOf(run, node),
+    type: isMainStep(run, step) ? 'function' : spec.type,
+    status: shownStatusOf(run, step),
     updatedAt,
     inputs,
     execution,
-    failures: node.kind === 'wait' ? 0 : node.failures,
-    ...omitUndefined({ startedAt, value, dueAt: node.dueAt ?? undefined }),
-    ...(node.kind === 'wait' ? waitFieldsOf(node) : actionFieldsOf(run, node)),
+    failures: step.kind === 'wait' ? 0 : step.failures,
+    ...omitUndefined({ startedAt, value, dueAt: step.dueAt ?? undefined }),
+    ...(step.kind === 'wait' ? waitFieldsOf(step) : actionFieldsOf(run, step)),
   }
 }
 
-function waitFieldsOf(node: WaitNode): Partial<GraphNode> {
-  const { spec, status } = node
+function waitFieldsOf(step: WaitStep): Partial<GraphNode> {
+  const { spec, status } = step
   return omitUndefined({
     question: spec.question,
     isUpdate: spec.isUpdate,
-    isScheduled: (status === 'pending' && holdsValue(node)) || undefined,
+    isScheduled: (status === 'pending' && holdsValue(step)) || undefined,
   })
 }
 
-function actionFieldsOf(run: RunState, node: ActionNode): Partial<GraphNode> {
-  const { spec } = node
-  const entityId = node.kind === 'command' ? inputValues(run, node)[0] : undefined
-  const progress = runsOnWorker(node) ? node.progress : undefined
-  const cause = descendantCauseOf(run, node)
+function actionFieldsOf(run: RunState, step: ActionStep): Partial<GraphNode> {
+  const { spec } = step
+  const entityId = step.kind === 'command' ? inputValues(run, step)[0] : undefined
+  const progress = runsOnWorker(step) ? step.progress : undefined
+  const cause = descendantCauseOf(run, step)
   return omitUndefined({
     task: spec.type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
-    children: node.kind === 'children' && node.startedAt !== undefined ? childRunsOf(run, node) : undefined,
-    compensates: spec.compensates === undefined ? undefined : undoneBy(run, node).name,
-    waitingFor: awaitedLimitOf(run, node.number),
+    children: step.kind === 'children' && step.startedAt !== undefined ? childRunsOf(run, step) : undefined,
+    compensates: spec.compensates === undefined ? undefined : undoneBy(run, step).name,
+    waitingFor: awaitedLimitOf(run, step.number),
     progress: progress && { value: progress.value, updatedAt: progress.at },
-    error: cause === undefined ? problemOf(node) : describeCause(cause),
-    failure: node.failure,
-    hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
-    isOverdue: isOverdue(node) || undefined,
-    hasLateResult: node.hasLateResult,
-    retryWarning: retryWarningOf(node),
+    error: cause === undefined ? problemOf(step) : describeCause(cause),
+    failure: step.failure,
+    hasNoWorker: step.hasNoWorker || isRefused(step) || undefined,
+    isOverdue: isOverdue(step) || undefined,
+    hasLateResult: step.hasLateResult,
+    retryWarning: retryWarningOf(step),
   })
 }
 
-function shownStatusOf(run: RunState, node: NodeState): GraphNode['status'] {
-  if (isFunctionNode(run, node)) return functionStatusOf(run, node)
+function shownStatusOf(run: RunState, step: StepState): GraphNode['status'] {
+  if (isMainStep(run, step)) return functionStatusOf(run, step)
   // Unused compensations stay pending in the state, because a restart can reopen the run.
-  const isUnused = isActionNode(node) && node.spec.compensates !== undefined && node.lostRace === undefined
+  const isUnused = isActionStep(step) && step.spec.compensates !== undefined && step.lostRace === undefined
   if (isUnused && hasResult(run)) return 'skipped'
-  return isInDoubt(node) ? 'running' : node.status
+  return isInDoubt(step) ? 'running' : step.status
 }
 
 /**
- * A function's node is 'pending' whenever no worker executes it, as when it waits for its steps. To a user it is
+ * A function's main step is 'pending' whenever no worker executes it, as when it waits for its steps. To a user it is
  * running all the same, unless the run is still waiting for a limit.
  */
-function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState): GraphNode['status'] {
+function functionStatusOf({ stop, isWaiting }: RunState, { status }: StepState): GraphNode['status'] {
   if (status === 'pending' && !isWaiting) return 'running'
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
 
-function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
-  const { spec, children } = node
+function childRunsOf(run: RunState, step: ChildrenStep): ChildRuns {
+  const { spec, children } = step
   const { total, completed, open, failed, lastCompleted } = children
-  const idOf = (child: Child) => childId(run, node.number, child)
+  const idOf = (child: Child) => childId(run, step.number, child)
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
-  const stuckItems = new Set(stuckChildren(run, node).map(({ item }) => item))
+  const stuckItems = new Set(stuckChildren(run, step).map(({ item }) => item))
   return {
     workflow: spec.target,
-    total: undoesMap ? undoneMapOf(run, node).completed + uncertainItemsToUndo(run, node).length : total,
+    total: undoesMap ? undoneMapOf(run, step).completed + uncertainItemsToUndo(run, step).length : total,
     completed,
     open: run.status === 'terminated' ? [] : open.map(idOf),
     ...(stuckItems.size > 0 && { stuck: open.filter(([item]) => stuckItems.has(item)).map(idOf) }),
@@ -278,25 +278,25 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
       report?: StuckReport
       spilledBytes?: number
     }
-    const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
-    const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
-    const node = event.node === undefined ? undefined : state.run?.nodes[event.node]
+    const fingerprint = ({ status, execution }: StepState) => `${status} ${execution}`
+    const before = state.run && new Map(allSteps(state.run).map((each) => [each, fingerprint(each)]))
+    const step = event.node === undefined ? undefined : state.run?.nodes[event.node]
     // A discarded result comes from an earlier attempt, whose number the run no longer knows.
     const isOfCurrentAttempt = event.host !== undefined && type !== 'discarded'
-    const attempt = isOfCurrentAttempt && isActionNode(node) ? node.failures + 1 : undefined
+    const attempt = isOfCurrentAttempt && isActionStep(step) ? step.failures + 1 : undefined
     const reducer = reducers[type] as Handler
     reducer(state, data)
     if (isBookkeeping(type)) continue
     const run = startedRun(state)
-    const changed = nodesOf(run).filter((each) => {
+    const changed = allSteps(run).filter((each) => {
       // A function is suspended and woken all the time, but its graph shows it as running throughout.
-      if (isFunctionNode(run, each) && each !== node && functionStatusOf(run, each) === 'running') return false
+      if (isMainStep(run, each) && each !== step && functionStatusOf(run, each) === 'running') return false
       // Before the event 'started' there is no run, so list the steps that begin at once.
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
     })
-    const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
+    const { host, durationMs, value, error, failure, child, execution = step?.execution } = event
     const optional = omitUndefined({
-      node: node?.name ?? event.name,
+      node: step?.name ?? event.name,
       execution,
       attempt,
       host,
@@ -313,7 +313,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
       type: type === 'restartedFromInput' ? 'restarted' : type,
       ...optional,
       ...(event.spilledBytes !== undefined &&
-        node && { valueRow: { round: asFunctionRun(run).function.round, node: node.number } }),
+        step && { valueRow: { round: asFunctionRun(run).function.round, node: step.number } }),
       changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
     }
   }

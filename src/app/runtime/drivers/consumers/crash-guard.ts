@@ -29,8 +29,8 @@ interface GuardedPartition {
  * After such a crash, that commit is in the first batch of the partition's next owner. So every new owner is on
  * *probation* until it has consumed one batch: it adds itself to an `unfinished` record before each call of the
  * handler, and clears the record afterwards. Each unreachable host in a leftover record counts as a crash. A commit
- * with too many crashes is *quarantined*: it is *dead-lettered* (set aside, so that the partition can go on), and not
- * retried for a while. Retries of dead letters are recorded in the same way.
+ * with too many crashes is *quarantined*: it is dead-lettered, and not retried for a while. Retries of dead letters are
+ * recorded in the same way.
  *
  * Most crashes have nothing to do with the handler, and each call on probation costs three writes. So only the commits
  * of the unfinished call are suspected. They are retried in smaller batches, and after another crash one by one.

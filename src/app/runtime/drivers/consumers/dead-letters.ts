@@ -5,7 +5,7 @@
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
 import type { CommitId, DeadLetterRow } from '../../../model/consumer/partition.js'
 import { keys, parseFailedCommitKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import type { Shard } from '../../owner/shard.js'
 import type { EncodedCommit } from '../../storage/consumers/items.js'
 import { readStates } from '../../storage/consumers/states.js'

@@ -7,8 +7,8 @@ import {
   type PartitionState,
   partitionId,
 } from '../../../model/consumer/partition.js'
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import { type EntityTypeRow, keys, type RowWrite } from '../../../model/entity/rows.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts } from '../../base/ports.js'
@@ -88,12 +88,13 @@ export class PartitionDriver implements ShardDriver<Activation> {
     this.#wake()
   }
 
-  onChange({ machine, committed }: Activation, step: Step | 'loaded'): void {
+  onChange({ machine, committed }: Activation, transition: Transition | 'loaded'): void {
     // The partition was evicted from memory and has a newer revision now, so another host must have taken it over.
-    if (step === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
+    if (transition === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
     this.#revision = machine!.revision
     // A call is an operator's command, such as `retry` or `skip`, so the dead letters are retried at once.
-    if (step !== 'loaded' && step.commit.cause.kind === 'call') this.#retry = { atMs: this.#nowMs(), rounds: 0 }
+    if (transition !== 'loaded' && transition.commit.cause.kind === 'call')
+      this.#retry = { atMs: this.#nowMs(), rounds: 0 }
     this.#wake()
   }
 
@@ -294,11 +295,11 @@ export class PartitionDriver implements ShardDriver<Activation> {
       effects.receivers.some((receiver) => pending.queues.backlogOf(receiver) > COMMIT_MAX.messageBytes)
     while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
-    const step = (ctx: PartitionContext) => {
+    const transition = (ctx: PartitionContext) => {
       record(ctx)
       for (const send of effects.sends) send(ctx)
     }
-    const isAccepted = (await this.#activation()).step(step, [...effects.rows.values(), ...rows])
+    const isAccepted = (await this.#activation()).transition(transition, [...effects.rows.values(), ...rows])
     if (!isAccepted) throw new Error('the consumer partition could not commit its batch')
     await this.#shard.commits.flushed()
   }

@@ -2,15 +2,15 @@
  * Breaks deadlocks between limits. For example, one run holds limit A and waits for B, while another holds B and waits
  * for A. `findDeadlock` searches for such a cycle in the stored state.
  */
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { failWaiters } from '../../../model/workflow/effects/permits.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
-import { indexOf } from '../../../model/workflow/state/node-index.js'
 import { WHOLE_RUN } from '../../../model/workflow/state/permit-index.js'
 import { awaitedLimitsOf, heldLimitsOf, isWaiter } from '../../../model/workflow/state/permit-state.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import { indexOf } from '../../../model/workflow/state/step-index.js'
 import { coalesced, every } from '../../base/timing.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
@@ -81,7 +81,7 @@ export class DeadlockDetector {
       if (watch.sightings < (isVictim ? SIGHTINGS.victim : SIGHTINGS.others)) return
       const activation = await this.#shard.load(id)
       if (this.#watches.get(id) !== watch) return
-      activation.step((ctx: RunContext) => withEffects(ctx, () => failWaiters(ctx, limit, failureOf(waits))))
+      activation.transition((ctx: RunContext) => withEffects(ctx, () => failWaiters(ctx, limit, failureOf(waits))))
       break
     }
     watch.sightings = 0

@@ -7,7 +7,7 @@ import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
 import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/state/permit-state.js'
-import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
+import { allSteps, type RunState } from '../../../model/workflow/state/run.js'
 import { childrenOf } from '../../../model/workflow/state/status.js'
 import { childId } from '../../../model/workflow/steps/children.js'
 import { readLimiter } from '../../storage/inspect/limits.js'
@@ -80,11 +80,11 @@ class Search {
       const found = await this.#wait({ run: name, limit }, path)
       if (found !== null) return found
     }
-    for (const node of nodesOf(run)) {
-      for (const open of childrenOf(node)?.open ?? []) {
-        const id = childId(run, node.number, open)
-        const child = await this.#read(node.spec.target, id)
-        const found = child && (await this.#run(`${node.spec.target}/${id}`, child, path))
+    for (const step of allSteps(run)) {
+      for (const open of childrenOf(step)?.open ?? []) {
+        const id = childId(run, step.number, open)
+        const child = await this.#read(step.spec.target, id)
+        const found = child && (await this.#run(`${step.spec.target}/${id}`, child, path))
         if (found) return found
       }
     }

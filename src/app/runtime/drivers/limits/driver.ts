@@ -1,4 +1,4 @@
-import type { Step } from '../../../model/entity/machine.js'
+import type { Transition } from '../../../model/entity/machine.js'
 import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
 import {
   changedSettings,
@@ -8,7 +8,7 @@ import {
   refill,
   withEffects,
 } from '../../../model/limit/limiter.js'
-import type { Position } from '../../../model/limit/protocol.js'
+import type { QueuePosition } from '../../../model/limit/protocol.js'
 import type { Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import type { Activation } from '../../owner/activation.js'
@@ -41,17 +41,17 @@ export class LimiterDriver implements ShardDriver<Activation> {
 
   stop(): void {}
 
-  onChange(activation: Activation, step: Step | 'loaded'): void {
-    if (step !== 'loaded') this.#refills.get(activation.key.id)?.push(...step.rows)
+  onChange(activation: Activation, transition: Transition | 'loaded'): void {
+    if (transition !== 'loaded') this.#refills.get(activation.key.id)?.push(...transition.rows)
     this.#maybeRefill(activation)
   }
 
-  /** An empty step is enough, because `withEffects` applies changed settings in every step. */
+  /** An empty transition is enough, because `withEffects` applies changed settings in every transition. */
   async #applySettings(): Promise<void> {
     for await (const activation of allEntities(this.#shard)) {
       const { key, machine } = activation
       if (machine?.exists && changedSettings(this.#definition, key.id, machine.state as LimiterState) !== null)
-        this.#step(activation, () => {})
+        this.#transition(activation, () => {})
     }
   }
 
@@ -64,7 +64,7 @@ export class LimiterDriver implements ShardDriver<Activation> {
     this.#refill(key, state.queue.overflowFrom!, changes).catch(this.#shard.end)
   }
 
-  async #refill(key: EntityKey, from: Position, changes: readonly RowWrite[]): Promise<void> {
+  async #refill(key: EntityKey, from: QueuePosition, changes: readonly RowWrite[]): Promise<void> {
     const shard = this.#shard
     const { db, limits } = shard.host.ports
     // Read one waiter more than the front holds. Its position tells where the remaining rows start.
@@ -78,12 +78,12 @@ export class LimiterDriver implements ShardDriver<Activation> {
     const activation = await shard.load(key.id)
     this.#refills.delete(key.id)
     const page = { waiters: read, next: read.length === count ? read.at(-1)!.position : null }
-    this.#step(activation, (ctx) => refill(ctx, page, changes, limits))
+    this.#transition(activation, (ctx) => refill(ctx, page, changes, limits))
   }
 
-  #step(activation: Activation, action: (ctx: LimiterContext) => void): void {
+  #transition(activation: Activation, action: (ctx: LimiterContext) => void): void {
     const { limits } = this.#shard.host.ports
-    activation.step((ctx: LimiterContext) => withEffects(ctx, this.#definition, limits, () => action(ctx)))
+    activation.transition((ctx: LimiterContext) => withEffects(ctx, this.#definition, limits, () => action(ctx)))
   }
 }
 

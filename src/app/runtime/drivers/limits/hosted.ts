@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type EntityDefinition, workflowsIn } from '../../../model/entity/definition.js'
-import { isEqualValue } from '../../../model/entity/equality.js'
 import type { AppLimits } from '../../../model/entity/limits.js'
+import { isEqualValue } from '../../../model/entity/values/equality.js'
 import { isLimit } from '../../../model/limit/limit.js'
 import { limiterDefinition } from '../../../model/limit/limiter.js'
 import { LIMITER, type LimitSettings, type LimitSpec } from '../../../model/limit/protocol.js'

@@ -5,7 +5,7 @@ import type { LocalWorker, Router } from '../../routing/router.js'
 import type { RunValues } from '../../storage/values/run-values.js'
 import { ValueSweeper } from '../values/sweep.js'
 import { LostTasks } from './lost-tasks.js'
-import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
+import type { TaskAttempt, TaskSource, WorkerLink } from './task-attempt.js'
 import { TaskQueue } from './task-queue.js'
 
 /**
@@ -45,7 +45,7 @@ export class Dispatcher {
     this.#lost = new LostTasks(ports, {
       app: router.directory.app,
       isUnaccountedFor: (worker) => this.#isUnaccountedFor(worker),
-      requeue: (queued) => this.queueOf(queued).push(queued),
+      requeue: (attempt) => this.queueOf(attempt).push(attempt),
     })
     const { name, taskStats } = local
     const send = local.serve.bind(local, this)
@@ -80,30 +80,30 @@ export class Dispatcher {
     return [...this.#workers.values()]
   }
 
-  queueOf({ task }: QueuedTask): TaskQueue {
+  queueOf({ task }: TaskAttempt): TaskQueue {
     if (!this.#queues.has(task)) this.#queues.set(task, new TaskQueue(this.#ports, task, this.#workers, this.#lost))
     return this.#queues.get(task)!
   }
 
   /** Enqueues a task that a previous owner may have sent to any worker, once none can be running it unnoticed. */
-  recover(queued: QueuedTask): void {
-    const workers = [...this.#router.directory.workers].filter(([, { taskIds }]) => taskIds.includes(queued.task))
-    queued.isQueued = false
+  recover(attempt: TaskAttempt): void {
+    const workers = [...this.#router.directory.workers].filter(([, { taskIds }]) => taskIds.includes(attempt.task))
+    attempt.isQueued = false
     this.#lost.add(
-      queued,
+      attempt,
       workers.map(([name]) => name),
     )
   }
 
   /** Counts a task as outstanding, until `close`. */
-  onOpened({ fairnessKey }: QueuedTask): void {
+  onOpened({ fairnessKey }: TaskAttempt): void {
     this.#count(fairnessKey, 1)
   }
 
-  close(queued: QueuedTask): void {
-    queued.isOpen = false
-    this.queueOf(queued).onClosed(queued)
-    this.#count(queued.fairnessKey, -1)
+  close(attempt: TaskAttempt): void {
+    attempt.isOpen = false
+    this.queueOf(attempt).onClosed(attempt)
+    this.#count(attempt.fairnessKey, -1)
   }
 
   /** Backpressure: whether new runs with this fairness key must be rejected. At twice the limit, all keys are. */

@@ -4,16 +4,13 @@
  * - A host can lose a shard without noticing. To *confirm* ownership is to have the store check that it has not.
  * - To *prepare* a task is to load its run and confirm ownership. Both take time, and `maybeJob` is synchronous.
  * - To *reconcile* is to ask a worker which jobs it already has, and to *adopt* those that are still needed.
- *
- * "Step" has two meanings. A *workflow step* is a unit of work in a run, and the code calls it a `node`. An *entity
- *   step* (`Step`, `activation.step`) is one state transition of the run, which becomes one commit. An *inline step* is
- *   a workflow step whose body runs inside the function's own job, as with `ctx.step`.
  */
+
+import type { Outcome } from '../../../model/entity/calls/outcome.js'
 import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
-import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
-import type { Outcome } from '../../../model/entity/outcome.js'
+import type { Call, EntityMachine, Transition } from '../../../model/entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, parseBusyKey } from '../../../model/entity/rows.js'
-import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
+import { decode, decodeArguments, encode } from '../../../model/entity/values/values.js'
 import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
@@ -44,28 +41,28 @@ import {
 } from '../../../model/workflow/jobs/jobs.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { type CauseSeed, stepKeysOf } from '../../../model/workflow/state/causes.js'
-import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
-import { indexOf } from '../../../model/workflow/state/node-index.js'
 import type { EarlierParses } from '../../../model/workflow/state/parsing.js'
 import {
   asFunctionRun,
   type FunctionRun,
-  functionNodeOf,
-  isFunctionNode,
   isFunctionRun,
+  isMainStep,
   isStopping,
+  mainStepOf,
   type RunEntityState,
   type RunState,
-  workerNodeAt,
+  workerStepAt,
 } from '../../../model/workflow/state/run.js'
-import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/state/status.js'
+import { isActionStep, isRunningTask, runsOnWorker } from '../../../model/workflow/state/status.js'
+import { MAIN_STEP } from '../../../model/workflow/state/step.js'
+import { indexOf } from '../../../model/workflow/state/step-index.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
 import {
   type DeleteRunRequest,
   DONE,
   type Failure,
   type HostRequest,
-  type Job,
+  type JobSpec,
   type Obstacle,
   type Respond,
   type RunRequest,
@@ -86,11 +83,11 @@ import { FairQueue } from './fair-queue.js'
 import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
 import { isDeliveredWhilePaused } from './paused-delivery.js'
-import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { RemoteSchemas } from './remote-schemas.js'
 import { ReplayChecker } from './replay-checker.js'
 import { startRetention } from './retention.js'
 import { logIfNewlyStuck } from './stuck-log.js'
+import { isWaiting, newTaskAttempt, type TaskAttempt, type TaskSource, type WorkerLink } from './task-attempt.js'
 import { TransactionResolver } from './transaction-resolver.js'
 import { RunWaiters } from './waiters.js'
 
@@ -110,7 +107,7 @@ const NEW_OWNER_REASON = 'the run moved to a new owner while the task was queued
 const NONE: readonly never[] = []
 
 /**
- * Connects the runs of one owned shard to the host's `Dispatcher`. It keeps a `QueuedTask` for every task whose status
+ * Connects the runs of one owned shard to the host's `Dispatcher`. It keeps a `TaskAttempt` for every task whose status
  * is 'running', and commits the reports of workers.
  *
  * A task is enqueued only after the commit that made it ready is durable. A new owner finds the runs with such tasks
@@ -130,8 +127,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   readonly #deadlocks: DeadlockDetector
   readonly #replays: ReplayChecker
   readonly #schemas: RemoteSchemas
-  /** The outstanding tasks, by run id and by the number of their workflow step. */
-  readonly #tasksByRun = new Map<string, Map<number, QueuedTask>>()
+  /** The outstanding tasks, by run id and by the number of their step. */
+  readonly #tasksByRun = new Map<string, Map<number, TaskAttempt>>()
   #reconciled: Promise<unknown> = Promise.resolve()
   /** The latest monotonic time at which this host is known to have owned the shard. */
   #confirmedAtMs = Number.NEGATIVE_INFINITY
@@ -150,7 +147,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#replays = new ReplayChecker(shard, {
       findWorkers: () => dispatcher.findWorkers(),
       jobOf: (id, run) =>
-        this.#jobOf(run, newQueuedTask({ source: this, id, reassignReason: null }, run, functionNodeOf(run))),
+        this.#jobOf(run, newTaskAttempt({ source: this, id, reassignReason: null }, run, mainStepOf(run))),
     })
   }
 
@@ -174,34 +171,35 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#deadlocks.stop()
     this.#replays.stop()
     this.#dispatcher.sources.delete(this)
-    for (const queuedTasks of this.#tasksByRun.values())
-      for (const queued of queuedTasks.values()) this.#dispatcher.close(queued)
+    for (const attempts of this.#tasksByRun.values())
+      for (const attempt of attempts.values()) this.#dispatcher.close(attempt)
     this.#tasksByRun.clear()
   }
 
   /** Brings the run's tasks in line with its new state: closes the obsolete ones, and enqueues those that became ready. */
-  onChange(activation: Activation, step: Step | 'loaded'): void {
+  onChange(activation: Activation, transition: Transition | 'loaded'): void {
     const { id } = activation.key
     const run = runOf(activation)
-    const created = this.#syncTasks(id, run, step === 'loaded')
-    if (run !== undefined && step !== 'loaded' && replacesRun(step.commit)) this.#onReplaced(activation, run)
+    const created = this.#syncTasks(id, run, transition === 'loaded')
+    if (run !== undefined && transition !== 'loaded' && replacesRun(transition.commit))
+      this.#onReplaced(activation, run)
     this.#outputs.onChange(activation)
     this.#waiters.onChange(activation)
-    logIfNewlyStuck(activation, run, { isLoaded: step === 'loaded' })
+    logIfNewlyStuck(activation, run, { isLoaded: transition === 'loaded' })
     if (run !== undefined) this.#values.onChange(activation, run)
     if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
     if (run?.function !== undefined) this.#transactions.onChange(activation, run)
-    if (isFunctionRun(run) && step !== 'loaded') this.#onFunctionChange(activation, run, step)
+    if (isFunctionRun(run) && transition !== 'loaded') this.#onFunctionChange(activation, run, transition)
     // The new tasks are sorted by number, and a workflow function has the lowest. So only `first` can be the function.
     const [first] = created
     if (run === undefined || first === undefined) return
-    if (step === 'loaded') {
+    if (transition === 'loaded') {
       // An earlier owner may have dispatched these tasks, so hold them back until the workers have listed their jobs.
-      for (const queued of created) queued.holds++
+      for (const attempt of created) attempt.holds++
       void this.#reconciled.then(() => {
-        for (const queued of created) {
-          queued.holds--
-          this.#dispatcher.recover(queued)
+        for (const attempt of created) {
+          attempt.holds--
+          this.#dispatcher.recover(attempt)
         }
       })
     } else {
@@ -211,20 +209,20 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
       // But if the function then kills this host, nothing has been stored, and it would kill each next owner too. So an
       // *inherited* run waits for the commit, and its attempts are counted. A run is inherited if it was started before
       // this host's claim, or has had a call that an earlier owner may have run too.
-      const isFunction = isFunctionNode(run, { number: first.jobId.node })
+      const isFunction = isMainStep(run, { number: first.jobId.node })
       const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run.startedAt)
       const startsEarly = isFunction && !isInherited
       if (startsEarly) this.#dispatcher.queueOf(first).push(first)
       const tasks = startsEarly ? created.slice(1) : created
       if (tasks.length === 0) return
       this.#afterConfirmation(() => {
-        for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
+        for (const attempt of tasks) this.#dispatcher.queueOf(attempt).push(attempt)
       })
     }
   }
 
-  beforeCommit(activation: Activation, step: Step): void {
-    this.#outputs.beforeCommit(activation, step)
+  beforeCommit(activation: Activation, transition: Transition): void {
+    this.#outputs.beforeCommit(activation, transition)
   }
 
   /**
@@ -243,22 +241,22 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     // Only the report of a workflow function has turns.
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
     if (this.#values.maybeStoreResult(activation, report, respond)) return
-    const queued = this.#tasksByRun.get(request.id)?.get(report.jobId.node)
-    if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
+    const attempt = this.#tasksByRun.get(request.id)?.get(report.jobId.node)
+    if (report.chunks !== undefined) return this.#outputs.write(activation, report, attempt, respond)
     // `others` are the workers that have the job, apart from the reporter. If they are all of its workers, the report
     // is superseded. So is a *stray* report: one about an inline step, from a host that no longer runs the function.
     const isCurrent =
-      queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
-    const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
+      attempt !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
+    const others = isCurrent ? attempt.workers.filter(({ name }) => name !== report.host) : NONE
     const isSuperseded =
-      (others.length > 0 && others.length === queued?.workers.length) || isStrayInlineReport(runOf(activation), report)
+      (others.length > 0 && others.length === attempt?.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
       // The job has ended at this worker, so take the worker off the list, or it would be sent an abort. The run may
       // still keep the task open, if it has not stored all the output that the job wrote. The task is then queued again
       // when the worker drops the job.
-      if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') queued.workers = others
-      if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
+      if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') attempt.workers = others
+      if (!activation.transition((ctx: RunContext) => recordReport(ctx, recorded)))
         return respond(unavailable('the run cannot commit the report now'))
     }
     this.#afterConfirmation(() => respond(DONE))
@@ -341,14 +339,14 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     return { workflow: this.#shard.definition.type, runId }
   }
 
-  /** Makes a run stuck if the message of one of its workflow steps has found no host for too long. */
+  /** Makes a run stuck if the message of one of its steps has found no host for too long. */
   onUndelivered(activation: Activation, message: PendingMessage, { code, message: reason }: Failure): void {
     const { limits } = this.#shard.host.ports
     if (code === 'OVERLOADED' || !limits.exceeds('noWorkerMs', this.#shard.nowMs() - message.issuedAt)) return
     const run = guardedRunOf(activation)
-    const node = run.nodes[message.node ?? -1]
-    if (isActionNode(node) && node.status === 'running' && !node.hasNoWorker)
-      activation.step((ctx: RunContext) => markNoWorker(ctx, node.number, { reason: reason.toWellFormed() }))
+    const step = run.nodes[message.node ?? -1]
+    if (isActionStep(step) && step.status === 'running' && !step.hasNoWorker)
+      activation.transition((ctx: RunContext) => markNoWorker(ctx, step.number, { reason: reason.toWellFormed() }))
     // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
     else if (run.status === 'terminated' && code === 'NOT_FOUND')
       activation.outbox?.settle(message, { failed: code, message: reason })
@@ -361,59 +359,59 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     if (this.#waiters.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }
 
-  maybeJob(queued: QueuedTask): Job | null {
-    const activation = this.#shard.activations.get(queued.id)
-    if (queued.reassignReason !== null || !activation?.machine) return null
+  maybeJob(attempt: TaskAttempt): JobSpec | null {
+    const activation = this.#shard.activations.get(attempt.id)
+    if (attempt.reassignReason !== null || !activation?.machine) return null
     const run = guardedRunOf(activation)
     // A function needs no confirmation, because it has no effects until an owner has committed its report.
-    const needsConfirmation = !isFunctionNode(run, { number: queued.jobId.node })
-    return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, queued)
+    const needsConfirmation = !isMainStep(run, { number: attempt.jobId.node })
+    return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, attempt)
   }
 
-  prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
-    this.#withRun(queued, (activation) => {
+  prepare(attempt: TaskAttempt, done: (jobOf: () => JobSpec | null) => void): void {
+    this.#withRun(attempt, (activation) => {
       const before = guardedRunOf(activation)
-      if (isWaiting(queued)) this.#recordReassignment(activation, queued)
-      // If that entity step has failed, the run may have been unloaded. The earlier state will do then, because the
+      if (isWaiting(attempt)) this.#recordReassignment(activation, attempt)
+      // If that transition has failed, the run may have been unloaded. The earlier state will do then, because the
       // inputs of an open task never change.
       const run = activation.machine === null ? before : guardedRunOf(activation)
       this.#afterConfirmation(() =>
-        done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)),
+        done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, attempt) : null)),
       )
     })
   }
 
-  markNoWorker(queued: QueuedTask): void {
-    if (queued.hasNoWorker) return
-    this.#withRun(queued, (activation) => {
-      if (!isWaiting(queued) || queued.hasNoWorker) return
-      queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node, queued))
+  markNoWorker(attempt: TaskAttempt): void {
+    if (attempt.hasNoWorker) return
+    this.#withRun(attempt, (activation) => {
+      if (!isWaiting(attempt) || attempt.hasNoWorker) return
+      attempt.hasNoWorker = activation.transition((ctx: RunContext) => markNoWorker(ctx, attempt.jobId.node, attempt))
       // This is for later: the run records the reason when a worker appears and the task is dispatched.
-      queued.reassignReason = 'a worker for the task is available again'
+      attempt.reassignReason = 'a worker for the task is available again'
     })
   }
 
-  endCancelled(queued: QueuedTask): void {
-    this.#withRun(queued, (activation) => {
-      if (isWaiting(queued))
-        activation.step((ctx: RunContext) => abortJob(ctx, queued.jobId.node, queued.mayHaveStarted))
+  endCancelled(attempt: TaskAttempt): void {
+    this.#withRun(attempt, (activation) => {
+      if (isWaiting(attempt))
+        activation.transition((ctx: RunContext) => abortJob(ctx, attempt.jobId.node, attempt.mayHaveStarted))
     })
   }
 
-  failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean {
-    const storedName = storedJobName(this.#nameOf(queued))
+  failIfBlocked(attempt: TaskAttempt, blocked: readonly BlockedJob[]): boolean {
+    const storedName = storedJobName(this.#nameOf(attempt))
     const job = blocked.find(({ name }) => name === storedName)
     if (job === undefined) return false
     const { host, durationMs, error, maxAttempts } = job
     const report: JobReport = {
-      jobId: queued.jobId,
+      jobId: attempt.jobId,
       host,
       durationMs,
       outcome: { type: 'failed', error, maxAttempts, killedHost: true },
     }
-    this.#withRun(queued, (activation) => {
-      if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
-        this.#dispatcher.queueOf(queued).push(queued)
+    this.#withRun(attempt, (activation) => {
+      if (!activation.transition((ctx: RunContext) => recordReport(ctx, report)))
+        this.#dispatcher.queueOf(attempt).push(attempt)
     })
     return true
   }
@@ -437,8 +435,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    */
   #serveFunction(activation: Activation, report: FunctionReport, respond: Respond): void {
     const run = runOf(activation)
-    const queued = this.#functionTaskOf(activation.key.id)
-    const workers = queued?.workers ?? NONE
+    const attempt = this.#functionTaskOf(activation.key.id)
+    const workers = attempt?.workers ?? NONE
     const others = workers.filter(({ name }) => name !== report.host)
     // A report is 'fenced' if its job may not append to the journal. Then only the results of its inline steps count.
     // If `others` is shorter than `workers`, this host knows that the reporter has the job. Only then is the claim
@@ -447,27 +445,27 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     let refusal: string | undefined
     let isRecorded = true
     if (kind === 'new' && !isPoll(asFunctionRun(run), report)) {
-      // Hide the reporter during the entity step, so that `onChange` neither wakes nor aborts it. The reply will tell
+      // Hide the reporter during the transition, so that `onChange` neither wakes nor aborts it. The reply will tell
       // it whether to go on.
-      if (queued !== undefined) queued.workers = others
-      isRecorded = activation.step((ctx: RunContext) => {
+      if (attempt !== undefined) attempt.workers = others
+      isRecorded = activation.transition((ctx: RunContext) => {
         refusal = recordFunctionReport(ctx, report)
       })
-      if (queued !== undefined) queued.workers = workers
+      if (attempt !== undefined) attempt.workers = workers
     } else if (kind === 'fenced' && run !== undefined && report.results.length > 0)
-      isRecorded = activation.step((ctx: RunContext) => void recordResults(ctx, report.results, true))
+      isRecorded = activation.transition((ctx: RunContext) => void recordResults(ctx, report.results, true))
     if (!isRecorded) return respond(unavailable('the run cannot commit the report now'))
     const outcomes = kind === 'fenced' ? [] : [encode(replyTo(asFunctionRun(run), report, refusal))]
     this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
   }
 
   /** Wakes the function's job if the run has new work for it. After `continueAsNew`, has old journals cleaned up. */
-  #onFunctionChange(activation: Activation, run: FunctionRun, { commit }: Step): void {
+  #onFunctionChange(activation: Activation, run: FunctionRun, { commit }: Transition): void {
     const { wakeups, round } = run.function
-    const queued = this.#functionTaskOf(activation.key.id)
-    if (queued !== undefined && queued.wakeups !== wakeups) {
-      queued.wakeups = wakeups
-      for (const worker of queued.workers) worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
+    const attempt = this.#functionTaskOf(activation.key.id)
+    if (attempt !== undefined && attempt.wakeups !== wakeups) {
+      attempt.wakeups = wakeups
+      for (const worker of attempt.workers) worker.send({ op: 'wake', name: this.#nameOf(attempt) }, () => {})
     }
     if (!commit.events?.some(([name]) => name === 'continued')) return
     const journal = { run: activation.key, startedAt: run.startedAt, round }
@@ -480,63 +478,63 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
     this.#shard.commits.afterCommit(() => this.#dispatcher.valueSweeper.onRunsErased())
   }
 
-  #functionTaskOf(id: string): QueuedTask | undefined {
-    return this.#tasksByRun.get(id)?.get(FUNCTION_NODE)
+  #functionTaskOf(id: string): TaskAttempt | undefined {
+    return this.#tasksByRun.get(id)?.get(MAIN_STEP)
   }
 
   /** Asks the workers to stop a task, once the decision to stop it is durable. */
-  #sendCancel(queued: QueuedTask): void {
+  #sendCancel(attempt: TaskAttempt): void {
     this.#afterConfirmation(() => {
-      for (const worker of queued.workers) worker.send({ op: 'cancel', name: this.#nameOf(queued) }, () => {})
-      this.endCancelled(queued)
+      for (const worker of attempt.workers) worker.send({ op: 'cancel', name: this.#nameOf(attempt) }, () => {})
+      this.endCancelled(attempt)
     })
   }
 
-  #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
-    const queued = [...(this.#tasksByRun.get(id)?.values() ?? NONE)].find((each) => this.#nameOf(each) === name)
+  #adopt(worker: WorkerLink, { id, name }: Pick<JobSpec, 'id' | 'name'>): void {
+    const attempt = [...(this.#tasksByRun.get(id)?.values() ?? NONE)].find((each) => this.#nameOf(each) === name)
     // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
-    if (queued === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
-    if (queued.workers.includes(worker)) return
-    queued.wasLost = false
-    this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
-    if (queued.isCancelled) this.#sendCancel(queued)
-    if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
+    if (attempt === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
+    if (attempt.workers.includes(worker)) return
+    attempt.wasLost = false
+    this.#dispatcher.queueOf(attempt).assign(worker, attempt, { op: 'follow', name })
+    if (attempt.isCancelled) this.#sendCancel(attempt)
+    if (attempt.hasNoWorker) this.#withRun(attempt, (activation) => this.#recordReassignment(activation, attempt))
   }
 
   /** Records in the run's history why a task is dispatched again, if it is. */
-  #recordReassignment(activation: Activation, queued: QueuedTask): void {
-    const { reassignReason, wasLost, jobId } = queued
+  #recordReassignment(activation: Activation, attempt: TaskAttempt): void {
+    const { reassignReason, wasLost, jobId } = attempt
     if (reassignReason !== null)
-      activation.step((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason, wasLost))
-    queued.reassignReason = null
-    queued.wasLost = false
-    queued.hasNoWorker = false
+      activation.transition((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason, wasLost))
+    attempt.reassignReason = null
+    attempt.wasLost = false
+    attempt.hasNoWorker = false
   }
 
-  /** Closes, creates and cancels the tasks of the workflow steps that have changed. Returns the new ones, by number. */
-  #syncTasks(id: string, run: RunState | undefined, isLoaded: boolean): QueuedTask[] {
-    const tasks = this.#tasksByRun.get(id) ?? new Map<number, QueuedTask>()
-    // If the run's index does not know which workflow steps have changed, look at all of them.
+  /** Closes, creates and cancels the tasks of the steps that have changed. Returns the new ones, by number. */
+  #syncTasks(id: string, run: RunState | undefined, isLoaded: boolean): TaskAttempt[] {
+    const tasks = this.#tasksByRun.get(id) ?? new Map<number, TaskAttempt>()
+    // If the run's index does not know which steps have changed, look at all of them.
     const changed =
       (run && indexOf(run).takeChanges()) ?? new Set([...tasks.keys(), ...Object.keys(run?.nodes ?? {}).map(Number)])
-    const created: QueuedTask[] = []
+    const created: TaskAttempt[] = []
     for (const number of [...changed].sort((a, b) => a - b)) {
-      let queued = tasks.get(number)
-      if (queued !== undefined && !isCurrentJob(run, queued.jobId)) {
-        this.#close(queued)
+      let attempt = tasks.get(number)
+      if (attempt !== undefined && !isCurrentJob(run, attempt.jobId)) {
+        this.#close(attempt)
         tasks.delete(number)
       }
-      const node = run?.nodes[number]
-      if (run === undefined || !runsOnWorker(node) || !isRunningTask(node)) continue
-      if (!queued?.isOpen) {
-        queued = newQueuedTask({ source: this, id, reassignReason: isLoaded ? NEW_OWNER_REASON : null }, run, node)
-        this.#dispatcher.onOpened(queued)
-        tasks.set(number, queued)
-        created.push(queued)
+      const step = run?.nodes[number]
+      if (run === undefined || !runsOnWorker(step) || !isRunningTask(step)) continue
+      if (!attempt?.isOpen) {
+        attempt = newTaskAttempt({ source: this, id, reassignReason: isLoaded ? NEW_OWNER_REASON : null }, run, step)
+        this.#dispatcher.onOpened(attempt)
+        tasks.set(number, attempt)
+        created.push(attempt)
       }
-      if (queued.isCancelled || !isStopping(run, node)) continue
-      queued.isCancelled = true
-      this.#sendCancel(queued)
+      if (attempt.isCancelled || !isStopping(run, step)) continue
+      attempt.isCancelled = true
+      this.#sendCancel(attempt)
     }
     if (tasks.size === 0) this.#tasksByRun.delete(id)
     else this.#tasksByRun.set(id, tasks)
@@ -544,10 +542,10 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 
   /** Drops a task, and aborts its job at the workers once the current commit is durable. */
-  #close(queued: QueuedTask): void {
-    this.#dispatcher.close(queued)
-    for (const worker of queued.workers) {
-      this.#shard.commits.afterCommit(() => worker.send({ op: 'abort', name: this.#nameOf(queued) }, () => {}))
+  #close(attempt: TaskAttempt): void {
+    this.#dispatcher.close(attempt)
+    for (const worker of attempt.workers) {
+      this.#shard.commits.afterCommit(() => worker.send({ op: 'abort', name: this.#nameOf(attempt) }, () => {}))
     }
   }
 
@@ -555,13 +553,13 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    * Loads the task's run, and calls `action` if the task is still open. If the run is suspended, its tasks are dropped;
    * they are recreated when it loads again.
    */
-  #withRun(queued: QueuedTask, action: (activation: Activation) => void): void {
-    if (!queued.isOpen || this.#shard.phase !== 'owned') return
-    const activation = this.#shard.activation(queued.id)
+  #withRun(attempt: TaskAttempt, action: (activation: Activation) => void): void {
+    if (!attempt.isOpen || this.#shard.phase !== 'owned') return
+    const activation = this.#shard.activation(attempt.id)
     activation.whenLoaded(() => {
-      if (activation.machine !== null) return void (queued.isOpen && action(activation))
-      for (const each of this.#tasksByRun.get(queued.id)?.values() ?? NONE) this.#close(each)
-      this.#tasksByRun.delete(queued.id)
+      if (activation.machine !== null) return void (attempt.isOpen && action(activation))
+      for (const each of this.#tasksByRun.get(attempt.id)?.values() ?? NONE) this.#close(each)
+      this.#tasksByRun.delete(attempt.id)
     })
   }
 
@@ -571,36 +569,36 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    *
    * A worker runs a suspect alone, or beside other suspects if `mayJoinSuspects` is set.
    */
-  #jobOf(run: RunState, queued: QueuedTask): Job {
-    const { id, task, jobId } = queued
+  #jobOf(run: RunState, attempt: TaskAttempt): JobSpec {
+    const { id, task, jobId } = attempt
     const { type, number: shard } = this.#shard.key
-    const node = workerNodeAt(run, jobId.node)
+    const step = workerStepAt(run, jobId.node)
     const args =
-      isFunctionRun(run) && node.number === FUNCTION_NODE
+      isFunctionRun(run) && step.number === MAIN_STEP
         ? encode(functionStartOf(run, this.#shard.fence.claimId, this.#shard.definition))
-        : encodeJobArguments(argumentsOf(run, node))
+        : encodeJobArguments(argumentsOf(run, step))
     return {
       type,
       id,
-      name: this.#nameOf(queued),
+      name: this.#nameOf(attempt),
       shard,
       task,
       jobId,
-      attempt: node.failures + 1,
-      ...(node.deferrals > 0 && { deferrals: node.deferrals }),
-      isSuspect: isSuspect(node),
+      attempt: step.failures + 1,
+      ...(step.deferrals > 0 && { deferrals: step.deferrals }),
+      isSuspect: isSuspect(step),
       ...(unreportedStarts(run, jobId.node).length > 0 && { reportsStart: true }),
-      ...(mayJoinSuspects(node) && { mayJoinSuspects: true }),
+      ...(mayJoinSuspects(step) && { mayJoinSuspects: true }),
       args,
       ...(run.parentScope && { parentScope: [...run.parentScope] }),
       ...(run.function && { round: run.function.round }),
-      ...(node.cause && { keys: stepKeysOf(run, node) }),
+      ...(step.cause && { keys: stepKeysOf(run, step) }),
       ...(run.traceparent && { traceparent: run.traceparent }),
-      ...(node.progress && { progress: encode([node.progress.value]) }),
+      ...(step.progress && { progress: encode([step.progress.value]) }),
     }
   }
 
-  #nameOf({ id, jobId }: QueuedTask): string {
+  #nameOf({ id, jobId }: TaskAttempt): string {
     return `${this.#shard.key.type}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
   }
 

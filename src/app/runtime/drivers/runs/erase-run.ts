@@ -117,7 +117,7 @@ async function maybeErase(shard: Shard, loaded: Activation, trace: ErasureTrace)
   if (machine?.revision !== revision || !activation.isIdle || shard.phase !== 'owned') return false
   if (rows.length > ERASED_ROWS_MAX) {
     machine.requireSnapshot()
-    if (activation.step(() => {})) await eraseLog(shard, key, revision)
+    if (activation.transition(() => {})) await eraseLog(shard, key, revision)
     return false
   }
   if (lastOutputRow !== null) rows.push(lastOutputRow)

@@ -3,9 +3,9 @@
  *
  * Each round has its own journal. The run's log of commits and its output span all rounds.
  */
-import type { StoredCommit } from '../../../model/entity/commit.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import {
   ANSWERS_ROUND,
   isWithdrawal,

@@ -1,13 +1,13 @@
 import type { AppPorts } from '../../base/ports.js'
 import { coalesced } from '../../base/timing.js'
 import { readBlockedJobs } from './blocked-jobs.js'
-import { isWaiting, type QueuedTask } from './queued-task.js'
+import { isWaiting, type TaskAttempt } from './task-attempt.js'
 
 interface LostTasksOwner {
   readonly app: string
   /** Whether the named worker may be running jobs that it has not listed to this host. */
   isUnaccountedFor(worker: string): boolean
-  requeue(queued: QueuedTask): void
+  requeue(attempt: TaskAttempt): void
 }
 
 /**
@@ -25,9 +25,9 @@ export class LostTasks {
    * The held tasks, by the unresponsive worker that they wait for. Each is paired with all workers that may be running
    * it.
    */
-  readonly #held = new Map<string, [QueuedTask, readonly string[]][]>()
+  readonly #held = new Map<string, [TaskAttempt, readonly string[]][]>()
   /** The tasks that no worker can be running any more, and that `#requeue` has yet to take. */
-  readonly #released: QueuedTask[] = []
+  readonly #released: TaskAttempt[] = []
 
   constructor(ports: AppPorts, owner: LostTasksOwner) {
     this.#ports = ports
@@ -35,16 +35,16 @@ export class LostTasks {
   }
 
   /** Requeues the task once none of `workers` can be running it unnoticed. */
-  add(queued: QueuedTask, workers: readonly string[]): void {
+  add(attempt: TaskAttempt, workers: readonly string[]): void {
     // `isOpen` is false if the run no longer needs this attempt, or has moved to another host. Then there is no reason
     // to wait for a worker.
-    const silent = queued.isOpen ? workers.find((name) => this.#owner.isUnaccountedFor(name)) : undefined
-    queued.holds++
+    const silent = attempt.isOpen ? workers.find((name) => this.#owner.isUnaccountedFor(name)) : undefined
+    attempt.holds++
     if (silent === undefined) {
-      this.#released.push(queued)
+      this.#released.push(attempt)
       if (this.#released.length === 1) void this.#requeue()
-    } else if (this.#held.has(silent)) this.#held.get(silent)!.push([queued, workers])
-    else this.#held.set(silent, [[queued, workers]])
+    } else if (this.#held.has(silent)) this.#held.get(silent)!.push([attempt, workers])
+    else this.#held.set(silent, [[attempt, workers]])
   }
 
   /**
@@ -54,9 +54,9 @@ export class LostTasks {
     for (const [name, tasks] of this.#held) {
       if (this.#owner.isUnaccountedFor(name)) continue
       this.#held.delete(name)
-      for (const [queued, workers] of tasks) {
-        queued.holds--
-        this.add(queued, workers)
+      for (const [attempt, workers] of tasks) {
+        attempt.holds--
+        this.add(attempt, workers)
       }
     }
   }
@@ -66,15 +66,15 @@ export class LostTasks {
     // A job that blocked its host's event loop, so that the watchdog killed the host, counts as a failed attempt. If
     // this read fails, such a job just runs once more.
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
-    for (const queued of tasks) {
-      queued.holds--
+    for (const attempt of tasks) {
+      attempt.holds--
       // Skip a task that has ended, that a worker has taken, or that something else still holds back.
-      if (!isWaiting(queued)) continue
+      if (!isWaiting(attempt)) continue
       // If the task has blocked its host, this records the failed attempt.
-      const hasFailed = queued.source.failIfBlocked(queued, blocked)
+      const hasFailed = attempt.source.failIfBlocked(attempt, blocked)
       if (hasFailed) continue
       // A cancelled task is passed on even if it is in its queue already, because `requeue` ends it.
-      if (!queued.isQueued || queued.isCancelled) this.#owner.requeue(queued)
+      if (!attempt.isQueued || attempt.isCancelled) this.#owner.requeue(attempt)
     }
   })
 }

@@ -1,7 +1,7 @@
 import type { EntityKey } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import type { RunStatus } from '../../../model/workflow/api/types.js'
-import { comparePositions, type Position } from '../../../model/workflow/rows/output-rows.js'
+import { comparePositions, type OutputPosition } from '../../../model/workflow/rows/output-rows.js'
 import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
 import { failureOf, type HostReply, type OutputPage, type OutputRequest, type Respond } from '../../base/messages.js'
 import type { Shard } from '../../owner/shard.js'
@@ -13,7 +13,7 @@ const WAIT_MS = 20_000
 
 /** The readers that have reached the same position. They share one reply, and one read of the store. */
 interface ReaderGroup {
-  readonly after: Position
+  readonly after: OutputPosition
   readonly sinceMs: number
   readonly callers: Respond[]
 }
@@ -105,7 +105,7 @@ export class OutputReaders {
     )
   }
 
-  #replyOf(rows: readonly OutputRow[], upTo: Position, endedAs?: RunStatus): HostReply {
+  #replyOf(rows: readonly OutputRow[], upTo: OutputPosition, endedAs?: RunStatus): HostReply {
     const startedAt = this.#startedAt
     const reply: OutputPage = { startedAt, rows: rows.map(({ bytes }) => bytes), upTo, ...(endedAs && { endedAs }) }
     return { type: 'outcomes', outcomes: [encode({ reply })] }

@@ -8,8 +8,8 @@ import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey, RowKey } from '../../../model/entity/rows.js'
 import {
   encodeRow,
+  type OutputPosition,
   outputSpan,
-  type Position,
   positionOfKey,
   STREAM_START,
   segmentsOf,
@@ -31,7 +31,11 @@ interface RunIdentity {
 }
 
 /** Reads the first few rows with events in (`after`, `upTo`]. `upTo` must be the end of a row, or between two rows. */
-export async function readRows(db: Holdfast, run: EntityKey, { after, upTo }: { after: Position; upTo: Position }) {
+export async function readRows(
+  db: Holdfast,
+  run: EntityKey,
+  { after, upTo }: { after: OutputPosition; upTo: OutputPosition },
+) {
   const span = { start: outputSpan(run, after).start, end: outputSpan(run, upTo).start }
   const rows: OutputRow[] = []
   let bytes = 0

@@ -7,13 +7,13 @@ import {
   joinSegments,
   lastPositionOf,
   type OutputContent,
+  type OutputPosition,
   outputKey,
-  type Position,
   type Segment,
 } from '../../../model/workflow/rows/output-rows.js'
 
 export interface OutputRow {
-  readonly last: Position
+  readonly last: OutputPosition
   readonly bytes: Uint8Array
 }
 
@@ -31,11 +31,11 @@ export interface OutputRow {
  */
 export class OutputTail {
   /** All events after this position are in memory. */
-  cachedAfter: Position
+  cachedAfter: OutputPosition
   readonly #key: EntityKey
   readonly #limits: AppLimits
   /** The position of the next event. Null until `startRevision`. */
-  #next: Position | null = null
+  #next: OutputPosition | null = null
   /**
    * The rows of the last merge, as they were before it. They are kept apart, so that a reader that is slightly behind
    * gets only the few that it has missed, and not the whole merged row.
@@ -43,7 +43,7 @@ export class OutputTail {
   #merged: OutputRow[] = []
   #loose: OutputRow[] = []
 
-  constructor(key: EntityKey, cachedAfter: Position, limits: AppLimits) {
+  constructor(key: EntityKey, cachedAfter: OutputPosition, limits: AppLimits) {
     this.#key = key
     this.cachedAfter = cachedAfter
     this.#limits = limits
@@ -88,7 +88,7 @@ export class OutputTail {
   }
 
   /** `after` must not be before `cachedAfter`. */
-  rowsAfter(after: Position): OutputRow[] {
+  rowsAfter(after: OutputPosition): OutputRow[] {
     return [...this.#merged, ...this.#loose].filter(({ last }) => comparePositions(last, after) > 0)
   }
 
@@ -100,7 +100,7 @@ export class OutputTail {
   }
 
   /** With `dedupKey`, a merge replaces an earlier write to the same row that is still waiting for its batch. */
-  #writeOf(last: Position, value: Uint8Array | null): RowWrite {
+  #writeOf(last: OutputPosition, value: Uint8Array | null): RowWrite {
     return { key: outputKey(this.#key, last), value, dedupKey: `output ${last.join()} ${this.#key.id}` }
   }
 }

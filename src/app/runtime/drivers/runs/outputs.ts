@@ -1,14 +1,15 @@
 /**
  * The owner's side of a run's output (decision 0092).
  *
- * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a workflow step,
+ * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a step,
  * its writer, may add chunks. An attempt becomes the writer with its first batch, through a commit of the run. The
  * stream also has events that come from the run's commits, such as a reset, which voids the chunks of an earlier
  * attempt.
  */
-import type { Step } from '../../../model/entity/machine.js'
-import { type Outcome, rejectionOutcome } from '../../../model/entity/outcome.js'
-import { encode } from '../../../model/entity/values.js'
+
+import { type Outcome, rejectionOutcome } from '../../../model/entity/calls/outcome.js'
+import type { Transition } from '../../../model/entity/machine.js'
+import { encode } from '../../../model/entity/values/values.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
 import { isWriter, openOutput } from '../../../model/workflow/effects/output.js'
 import { isStrayInlineReport } from '../../../model/workflow/jobs/function-reports.js'
@@ -16,16 +17,16 @@ import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs/jobs.
 import { type RunContext, runNotFound } from '../../../model/workflow/reducers/context.js'
 import { isOutputEvent, outputNameOf, outputOfEvent } from '../../../model/workflow/reducers/output-events.js'
 import { type ChunkBatch, STREAM_START } from '../../../model/workflow/rows/output-rows.js'
-import type { NodeState, WorkerNode } from '../../../model/workflow/state/node.js'
-import { nodeAt, type RunEntityState, type RunState, workerNodeAt } from '../../../model/workflow/state/run.js'
+import { type RunEntityState, type RunState, stepAt, workerStepAt } from '../../../model/workflow/state/run.js'
 import { runsOnWorker } from '../../../model/workflow/state/status.js'
+import type { StepState, WorkerStep } from '../../../model/workflow/state/step.js'
 import { DONE, failure, failureOf, type OutputRequest, type Respond, unavailable } from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
 import { OutputReaders } from './output-readers.js'
 import { countChunks } from './output-store.js'
 import { OutputTail } from './output-tail.js'
-import type { QueuedTask } from './queued-task.js'
+import type { TaskAttempt } from './task-attempt.js'
 
 /** A stream without writers and readers stays in memory for this long. */
 const IDLE_MS = 5_000
@@ -40,7 +41,7 @@ interface Stream {
   readonly tail: OutputTail
   readonly readers: OutputReaders
   /**
-   * How many chunks the stream has from each writer, by the number of its workflow step. An entry is missing if this
+   * How many chunks the stream has from each writer, by the number of its step. An entry is missing if this
    * host does not know the count, as after a change of owner.
    */
   readonly counts: Map<number, number>
@@ -61,15 +62,15 @@ export class RunOutputs {
   }
 
   /** Stores the chunks of a report exactly once, or refuses them if their handler has been replaced. */
-  write(activation: Activation, report: JobReport, queued: QueuedTask | undefined, respond: Respond): void {
-    const verdict = verdictOn(runOf(activation), report, queued)
+  write(activation: Activation, report: JobReport, attempt: TaskAttempt | undefined, respond: Respond): void {
+    const verdict = verdictOn(runOf(activation), report, attempt)
     if (verdict === 'refuse') return this.#shard.afterConfirmedCommit(() => respond(REFUSED))
     if (verdict === 'wait') return respond(NOT_NOW)
     const { counts } = this.#streamOf(activation)
     if (verdict === 'open') {
       const { jobId, host, serial } = report
       const writer = { host, serial: serial!, jobNumber: jobId.jobNumber, revision: activation.machine!.revision + 1 }
-      if (!activation.step((ctx: RunContext) => openOutput(ctx, jobId.node, writer))) return respond(NOT_NOW)
+      if (!activation.transition((ctx: RunContext) => openOutput(ctx, jobId.node, writer))) return respond(NOT_NOW)
       counts.set(report.jobId.node, 0)
     }
     if (counts.has(report.jobId.node)) this.#append(activation, report.jobId.node, report.chunks!, respond)
@@ -87,7 +88,7 @@ export class RunOutputs {
   }
 
   /** Adds the output events that a commit implies, such as resets, to its rows, so that both are stored atomically. */
-  beforeCommit(activation: Activation, { commit: { events }, revision, rows }: Step): void {
+  beforeCommit(activation: Activation, { commit: { events }, revision, rows }: Transition): void {
     if (!events?.some(([name]) => isOutputEvent(name))) return
     const { tail } = this.#streamOf(activation, revision - 1)
     tail.startRevision(revision)
@@ -128,12 +129,12 @@ export class RunOutputs {
     if (chunks.index === count) {
       // Positions start with a revision of the run. An empty commit gives one that no earlier owner has used.
       if (!tail.canAppend) {
-        if (!activation.step(() => {})) return respond(NOT_NOW)
+        if (!activation.transition(() => {})) return respond(NOT_NOW)
         tail.startRevision(activation.machine!.revision)
       }
       const run = runOf(activation)!
       this.#shard.commits.add(
-        tail.append([{ type: 'chunks', step: outputNameOf(run, nodeAt(run, number)), ...chunks }]),
+        tail.append([{ type: 'chunks', step: outputNameOf(run, stepAt(run, number)), ...chunks }]),
       )
       counts.set(number, count + chunks.count)
       readers.publish(run)
@@ -149,15 +150,16 @@ export class RunOutputs {
     const shard = this.#shard
     const { counts } = this.#streamOf(activation)
     const run = runOf(activation)!
-    const node = workerNodeAt(run, number)
-    const [step, { revision }] = [outputNameOf(run, node), node.writer!]
+    const step = workerStepAt(run, number)
+    const name = outputNameOf(run, step)
+    const { revision } = step.writer!
     const done = (count: number) => {
       const current = activation.machine === null ? undefined : runOf(activation)?.nodes[number]
       const isUnchanged = isWriting(current) && current.writer?.revision === revision && !counts.has(number)
       if (isUnchanged && shard.activations.get(activation.key.id) === activation) counts.set(number, count)
       respond(NOT_NOW)
     }
-    const read = () => countChunks(shard.host.ports.db, activation.key, step, revision)
+    const read = () => countChunks(shard.host.ports.db, activation.key, name, revision)
     shard.commits.afterCommit(() => shard.read(read, { done, failed: (error) => respond(failureOf(error)) }))
   }
 
@@ -190,14 +192,14 @@ export class RunOutputs {
 function verdictOn(
   run: RunState | undefined,
   report: JobReport,
-  queued: QueuedTask | undefined,
+  attempt: TaskAttempt | undefined,
 ): 'append' | 'open' | 'wait' | 'refuse' {
   if (run === undefined || !isCurrentJob(run, report.jobId)) return 'refuse'
-  const holder = holderOf(run, report, queued)
+  const holder = holderOf(run, report, attempt)
   if (holder === 'other') return 'refuse'
-  const node = workerNodeAt(run, report.jobId.node)
-  if (isWriter(node, report)) return 'append'
-  const { writer } = node
+  const step = workerStepAt(run, report.jobId.node)
+  if (isWriter(step, report)) return 'append'
+  const { writer } = step
   const isOlder = writer?.host === report.host && writer.serial > report.serial!
   if (report.chunks!.index > 0 || isOlder) return 'refuse'
   // A new owner has yet to learn which copy is the replacement.
@@ -210,16 +212,16 @@ function withinRun({ machine }: Activation, request: OutputRequest): OutputReque
   return request.after[0] < firstRevision ? { ...request, after: [firstRevision, 0] } : request
 }
 
-function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefined): Holder {
+function holderOf(run: RunState, report: JobReport, attempt: TaskAttempt | undefined): Holder {
   if (isStrayInlineReport(run, report)) return 'other'
-  // An inline step (`ctx.step`) has no queued task, because it runs where its function does.
-  if (queued === undefined) return 'reporter'
-  if (queued.workers.length === 0) return 'unknown'
-  return queued.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'
+  // An inline step (`ctx.step`) has no `TaskAttempt`, because it runs where its function does.
+  if (attempt === undefined) return 'reporter'
+  if (attempt.workers.length === 0) return 'unknown'
+  return attempt.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'
 }
 
-function isWriting(node: NodeState | undefined): node is WorkerNode {
-  return runsOnWorker(node) && node.status === 'running' && node.writer !== undefined
+function isWriting(step: StepState | undefined): step is WorkerStep {
+  return runsOnWorker(step) && step.status === 'running' && step.writer !== undefined
 }
 
 function runOf({ machine }: Activation): RunState | undefined {

@@ -1,5 +1,5 @@
 import type { Call, EntityMachine } from '../../../model/entity/machine.js'
-import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
+import { decode, decodeArguments, encode } from '../../../model/entity/values/values.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import {
@@ -8,12 +8,12 @@ import {
   type ParseOutcome,
   type SentMessage,
 } from '../../../model/workflow/state/parsing.js'
-import { functionNodeOf, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { mainStepOf, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
 import { type Failure, unavailable } from '../../base/messages.js'
 import type { HeldCalls } from '../../owner/driver.js'
 import type { Shard } from '../../owner/shard.js'
 import type { Dispatcher } from './dispatcher.js'
-import type { WorkerLink } from './queued-task.js'
+import type { WorkerLink } from './task-attempt.js'
 
 /**
  * Handles the signals and updates for functions whose version this host lacks, as after a deploy (decision 0186). A worker
@@ -49,7 +49,7 @@ export class RemoteSchemas {
     if (worker === undefined) return false
     const { version } = run
     const { type } = this.#shard.key
-    const task = functionNodeOf(run).spec.target
+    const task = mainStepOf(run).spec.target
     worker.send({ op: 'parse', type, task, messages: encode(unparsed.map(messageIn)) }, (reply) => {
       if (reply.type !== 'outcomes') return respond(unavailable(`the worker of ${task} has not answered`))
       for (const [at, bytes] of reply.outcomes.entries())
@@ -67,7 +67,7 @@ export class RemoteSchemas {
   }
 
   #workerFor(run: RunState): WorkerLink | undefined {
-    return this.#dispatcher.requestWorker(functionNodeOf(run).spec.target)
+    return this.#dispatcher.requestWorker(mainStepOf(run).spec.target)
   }
 }
 

@@ -6,9 +6,9 @@
  * position in the shard's record. So the next owner resumes it, and no run is starved by frequent changes.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
+import { messageOf, RejectedError } from '../../../model/entity/calls/outcome.js'
 import { type BlockedJob, hash, keys, type ReplayCheckProgress, type RowKey } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { versionChangeOf } from '../../../model/workflow/effects/version-changes.js'
 import type { FunctionStart, ReplayStart } from '../../../model/workflow/jobs/function-protocol.js'
@@ -18,13 +18,13 @@ import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
 import type { FunctionRun, RunState } from '../../../model/workflow/state/run.js'
 import { TAGS } from '../../../model/workflow/views/listing.js'
-import type { HostReply, Job } from '../../base/messages.js'
+import type { HostReply, JobSpec } from '../../base/messages.js'
 import type { Shard } from '../../owner/shard.js'
 import { type Fleet, fleetOf, openRunsIn } from '../../storage/inspect/run-code.js'
 import { decodeIndexEntry } from '../../storage/inspect/run-index.js'
 import { OPEN_STATUSES, readRun } from '../../storage/inspect/runs.js'
 import { readBlockedJobs, storedJobName } from './blocked-jobs.js'
-import type { WorkerLink } from './queued-task.js'
+import type { WorkerLink } from './task-attempt.js'
 
 const RING_SIZE = 2 ** 32
 const RUNS_PER_SAVE = 50
@@ -41,7 +41,7 @@ const OTHER_PATCHES = '(others)'
 interface ReplayCheckerDeps {
   findWorkers(): WorkerLink[]
   /** Returns the job that a worker would get if the run's function were woken. */
-  jobOf(id: string, run: FunctionRun): Job
+  jobOf(id: string, run: FunctionRun): JobSpec
 }
 
 /** A run that a pass has yet to replay. `offset` is its distance from the start of the pass, or -1 if it goes first. */
@@ -149,13 +149,13 @@ export class ReplayChecker {
     if (result === null || !isNews(run, result)) return
     const activation = await shard.load(id)
     if (this.#hasChanged(fleet)) return
-    activation.step((ctx: RunContext) => recordReplay(ctx, run, result))
+    activation.transition((ctx: RunContext) => recordReplay(ctx, run, result))
   }
 
   /** The change of version is one of the effects that follow from the run's state. */
   async #changeVersion(id: string): Promise<void> {
     const activation = await this.#shard.load(id)
-    activation.step((ctx: RunContext) => withEffects(ctx, () => {}))
+    activation.transition((ctx: RunContext) => withEffects(ctx, () => {}))
   }
 
   /** Returns undefined if the run is gone or cannot be read, which must not keep the other runs from being checked. */
@@ -173,7 +173,7 @@ export class ReplayChecker {
   }
 
   /** Returns null if no live host has the run's version of the function, or if the fleet has changed. */
-  async #replay(functionJob: Job, fleet: Fleet): Promise<ReplayResult | null> {
+  async #replay(functionJob: JobSpec, fleet: Fleet): Promise<ReplayResult | null> {
     // A replay that has blocked its host is not repeated until the next deploy, or until the run has been retried.
     const job = { ...functionJob, name: `replay ${fleet.generation} of ${functionJob.name}` }
     while (!this.#hasChanged(fleet)) {

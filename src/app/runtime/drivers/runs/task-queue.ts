@@ -1,9 +1,9 @@
-import { hostLabel } from '../../../model/entity/host-name.js'
-import type { Job, WorkerRequest } from '../../base/messages.js'
+import { hostLabel } from '../../../model/entity/shard/host-name.js'
+import type { JobSpec, WorkerRequest } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
 import { PriorityQueue } from './fair-queue.js'
 import type { LostTasks } from './lost-tasks.js'
-import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
+import { isWaiting, type TaskAttempt, type WorkerLink } from './task-attempt.js'
 
 /**
  * How long the queue waits for a task's run to load before it moves on, for example because the part of the store that
@@ -30,10 +30,10 @@ export class TaskQueue {
    * An entry becomes *obsolete* when its task is closed. Such entries, and those whose job was found at a worker, are
    * removed lazily: when they reach the front, or when half the queue is obsolete.
    */
-  #waiting = new PriorityQueue<QueuedTask>()
+  #waiting = new PriorityQueue<TaskAttempt>()
   #obsoleteCount = 0
   /** The tasks that have been prepared, each with the function that builds its job. They get the next slots. */
-  readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
+  readonly #prepared: (readonly [TaskAttempt, () => JobSpec | null])[] = []
   #preparingCount = 0
   readonly #awaitingSlotsFrom = new WeakSet<WorkerLink>()
   readonly #full = new WeakSet<WorkerLink>()
@@ -44,7 +44,7 @@ export class TaskQueue {
   #isYielding = false
   #workerSeenMs: number
   /** Tasks that have yet to be marked as having no worker. Null while there is a worker. */
-  #toMarkNoWorker: QueuedTask[] | null = null
+  #toMarkNoWorker: TaskAttempt[] | null = null
 
   constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>, lost: LostTasks) {
     this.#lost = lost
@@ -59,16 +59,16 @@ export class TaskQueue {
   }
 
   /** Enqueues a task if it needs a worker. A cancelled task is ended instead. */
-  push(queued: QueuedTask): void {
-    queued.isQueued = isWaiting(queued) && !queued.isCancelled
-    if (queued.isCancelled) queued.source.endCancelled(queued)
-    if (!queued.isQueued) return
-    this.#waiting.push(queued)
-    this.#toMarkNoWorker?.push(queued)
+  push(attempt: TaskAttempt): void {
+    attempt.isQueued = isWaiting(attempt) && !attempt.isCancelled
+    if (attempt.isCancelled) attempt.source.endCancelled(attempt)
+    if (!attempt.isQueued) return
+    this.#waiting.push(attempt)
+    this.#toMarkNoWorker?.push(attempt)
     this.#requestSlotsSoon()
   }
 
-  onClosed({ isQueued }: QueuedTask): void {
+  onClosed({ isQueued }: TaskAttempt): void {
     if (isQueued) this.#obsoleteCount++
   }
 
@@ -76,22 +76,22 @@ export class TaskQueue {
    * Assigns a task to a worker. The worker replies when it no longer has the job; if the task is still open then, it is
    * requeued.
    */
-  assign(worker: WorkerLink, queued: QueuedTask, request: WorkerRequest): void {
-    queued.workers = [...queued.workers, worker]
-    queued.mayHaveStarted = true
+  assign(worker: WorkerLink, attempt: TaskAttempt, request: WorkerRequest): void {
+    attempt.workers = [...attempt.workers, worker]
+    attempt.mayHaveStarted = true
     this.#assigned.set(worker, this.#jobsAt(worker) + 1)
     worker.send(request, (reply) => {
       this.#assigned.set(worker, this.#jobsAt(worker) - 1)
-      queued.workers = queued.workers.filter((holder) => holder !== worker)
-      if (!queued.isOpen) return
-      if (reply.type !== 'failure') queued.reassignReason = `host ${hostLabel(worker.name)} dropped the task`
+      attempt.workers = attempt.workers.filter((holder) => holder !== worker)
+      if (!attempt.isOpen) return
+      if (reply.type !== 'failure') attempt.reassignReason = `host ${hostLabel(worker.name)} dropped the task`
       // OVERLOADED means that the worker never took the job. After any other failure, it may still be running it.
       else if (reply.code !== 'OVERLOADED') {
-        queued.reassignReason = `the task was lost: ${reply.message}`
-        queued.wasLost = true
-        this.#lost.add(queued, [worker.name])
+        attempt.reassignReason = `the task was lost: ${reply.message}`
+        attempt.wasLost = true
+        this.#lost.add(attempt, [worker.name])
       }
-      if (!queued.isQueued || queued.isCancelled) this.push(queued)
+      if (!attempt.isQueued || attempt.isCancelled) this.push(attempt)
     })
   }
 
@@ -104,18 +104,18 @@ export class TaskQueue {
       this.#toMarkNoWorker = null
       if (this.size > 0) this.#requestSlotsSoon()
     } else if (limits.exceeds('noWorkerMs', clock.monotonicMs() - this.#workerSeenMs)) {
-      for (const [queued] of this.#prepared.splice(0)) this.push(queued)
+      for (const [attempt] of this.#prepared.splice(0)) this.push(attempt)
       this.#toMarkNoWorker ??= this.#waiting.toArray()
-      for (const queued of this.#toMarkNoWorker.splice(-NO_WORKER_MARKS_PER_TICK)) queued.source.markNoWorker(queued)
+      for (const attempt of this.#toMarkNoWorker.splice(-NO_WORKER_MARKS_PER_TICK)) attempt.source.markNoWorker(attempt)
     }
   }
 
   #compact(): void {
-    const queuedTasks = this.#waiting.toArray()
+    const attempts = this.#waiting.toArray()
     this.#waiting = new PriorityQueue()
     this.#obsoleteCount = 0
     this.#toMarkNoWorker = null
-    for (const queued of queuedTasks) this.push(queued)
+    for (const attempt of attempts) this.push(attempt)
   }
 
   /** Returns the workers that have this task, with this host's own worker first. */
@@ -176,14 +176,14 @@ export class TaskQueue {
     let unused = slots
     let bytes = 0
     while (unused > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && unused > this.#preparingCount))) {
-      const [queued, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
-      queued.isQueued = false
-      if (!isWaiting(queued) || queued.isCancelled) continue
-      const job = prepared?.() ?? queued.source.maybeJob(queued)
-      if (job === null) this.#prepare(queued, slots)
+      const [attempt, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
+      attempt.isQueued = false
+      if (!isWaiting(attempt) || attempt.isCancelled) continue
+      const job = prepared?.() ?? attempt.source.maybeJob(attempt)
+      if (job === null) this.#prepare(attempt, slots)
       else {
         unused--
-        this.assign(worker, queued, { op: 'run', job })
+        this.assign(worker, attempt, { op: 'run', job })
         bytes += job.args.length
       }
       if (this.#ports.limits.exceeds('messageBytesTarget', bytes)) {
@@ -210,7 +210,7 @@ export class TaskQueue {
    * Asks the task's shard to prepare it. After `PREPARE_MS`, it stops counting as being prepared, so that other tasks
    * can overtake it.
    */
-  #prepare(queued: QueuedTask, slots: number): void {
+  #prepare(attempt: TaskAttempt, slots: number): void {
     let isAwaited = true
     const stopWaiting = () => {
       if (isAwaited) this.#preparingCount--
@@ -220,12 +220,12 @@ export class TaskQueue {
     }
     const cancel = this.#ports.clock.setTimer(PREPARE_MS, stopWaiting)
     this.#preparingCount++
-    queued.isQueued = true
-    queued.source.prepare(queued, (jobOf) => {
+    attempt.isQueued = true
+    attempt.source.prepare(attempt, (jobOf) => {
       // While the store is unavailable, one task after another is dequeued and times out, and all become ready at once.
       // Keep only enough for the slots, and requeue the others, so that they do not get ahead of other fairness keys.
-      if (isAwaited || this.#prepared.length < slots) this.#prepared.push([queued, jobOf])
-      else this.push(queued)
+      if (isAwaited || this.#prepared.length < slots) this.#prepared.push([attempt, jobOf])
+      else this.push(attempt)
       stopWaiting()
     })
   }

@@ -1,15 +1,15 @@
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { intentKey } from '../../../model/workflow/effects/intents.js'
-import { nodeOfJob } from '../../../model/workflow/jobs/jobs.js'
+import { stepOfJob } from '../../../model/workflow/jobs/jobs.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { isLargeValue, STORED_BYTES_MIN, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import type { SizedValue } from '../../../model/workflow/state/node.js'
-import { indexOf } from '../../../model/workflow/state/node-index.js'
-import { nodeAt, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { type RunEntityState, type RunState, stepAt } from '../../../model/workflow/state/run.js'
 import { sizeLimitError } from '../../../model/workflow/state/sizes.js'
 import { awaitsResolution } from '../../../model/workflow/state/status.js'
+import type { SizedValue } from '../../../model/workflow/state/step.js'
+import { indexOf } from '../../../model/workflow/state/step-index.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
 import { toRunValue } from '../../storage/values/run-values.js'
@@ -84,7 +84,7 @@ export class TransactionResolver {
       if (result === undefined) ctx.emit('rolledBack', event)
       else ctx.emit('completed', { ...event, ...result })
     }
-    if (!activation.step((ctx: RunContext) => withEffects(ctx, () => record(ctx))))
+    if (!activation.transition((ctx: RunContext) => withEffects(ctx, () => record(ctx))))
       throw new Error('the run cannot commit now')
   }
 
@@ -101,7 +101,7 @@ export class TransactionResolver {
       isLargeValue(result.value)
     )
       return result
-    if (sizeLimitError(run, nodeAt(run, attempt.node), result.bytes) === null) return result
+    if (sizeLimitError(run, stepAt(run, attempt.node), result.bytes) === null) return result
     const scope = () => scopeOf(entityName(attempt.run), run)
     const { pending, ...reference } = toRunValue('the result', result.value, scope, { inlineBytesMax: 0 })
     await this.#storage.store(pending!)
@@ -111,7 +111,7 @@ export class TransactionResolver {
 
 /** Whether the step still waits for the resolution of this very attempt. What was read says nothing of a later one. */
 function isUnresolved(run: RunState | undefined, { startedAt, node, jobNumber }: Attempt): boolean {
-  const step = nodeOfJob(run, { startedAt, node })
+  const step = stepOfJob(run, { startedAt, node })
   return step !== undefined && awaitsResolution(step) && step.jobNumber === jobNumber
 }
 

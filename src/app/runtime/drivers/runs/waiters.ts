@@ -1,6 +1,6 @@
-import { type Outcome, type RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
+import { type Outcome, type RejectedError, rejectionOutcome } from '../../../model/entity/calls/outcome.js'
 import type { RowKey } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import { expectDeclared } from '../../../model/workflow/api/run-schemas.js'
 import { replacedOutcome } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'

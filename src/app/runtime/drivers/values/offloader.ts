@@ -1,11 +1,11 @@
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
-import { isStillHeld, nodeToOffload, offloadOf, recordOffload } from '../../../model/workflow/jobs/offloading.js'
+import { decode } from '../../../model/entity/values/values.js'
+import { isStillHeld, offloadOf, recordOffload, stepToOffload } from '../../../model/workflow/jobs/offloading.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { encodeRunValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import type { NodeState } from '../../../model/workflow/state/node.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import type { StepState } from '../../../model/workflow/state/step.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
 import { pendingValue, type ValueStorage } from '../../storage/values/storage.js'
@@ -30,10 +30,10 @@ export class Offloader {
 
   onChange(activation: Activation, run: RunState): void {
     const { id } = activation.key
-    const node = this.#waiting.has(id) ? undefined : nodeToOffload(run)
-    if (node === undefined) return
+    const step = this.#waiting.has(id) ? undefined : stepToOffload(run)
+    if (step === undefined) return
     this.#waiting.set(id, [])
-    this.#offload(activation, run, node).catch(this.#shard.end)
+    this.#offload(activation, run, step).catch(this.#shard.end)
   }
 
   /** If the run is being offloaded, returns true, and calls `resume` when that has ended or failed. */
@@ -42,9 +42,9 @@ export class Offloader {
     return this.#waiting.has(id)
   }
 
-  async #offload({ key }: Activation, run: RunState, node: NodeState): Promise<void> {
+  async #offload({ key }: Activation, run: RunState, step: StepState): Promise<void> {
     const shard = this.#shard
-    const current = offloadOf(run, node)
+    const current = offloadOf(run, step)
     const bytes = encodeRunValue('a result', current.value)
     // The decoded copy stays the same while the run goes on changing.
     const offload = { ...current, value: decode(bytes) }
@@ -60,7 +60,8 @@ export class Offloader {
     const activation = await shard.load(key.id)
     const runNow = () => (activation.machine?.state as RunEntityState | undefined)?.run
     if (failure === null && isStillHeld(runNow(), offload)) {
-      if (!activation.step((ctx: RunContext) => recordOffload(ctx, offload, pending.reference))) await this.#pause()
+      if (!activation.transition((ctx: RunContext) => recordOffload(ctx, offload, pending.reference)))
+        await this.#pause()
     }
     const waiting = this.#waiting.get(key.id)!
     this.#waiting.delete(key.id)

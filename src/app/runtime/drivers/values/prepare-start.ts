@@ -10,12 +10,12 @@ import { Buffer } from 'node:buffer'
 import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js'
 import type { Call } from '../../../model/entity/machine.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { decode, decodeArguments } from '../../../model/entity/values.js'
+import { decode, decodeArguments } from '../../../model/entity/values/values.js'
 import type { BuiltGraph } from '../../../model/workflow/commands/commands.js'
 import type { PreparedStart } from '../../../model/workflow/commands/large-start.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
-import { isEdge, type NodeInput } from '../../../model/workflow/graphs/graph.js'
+import { isEdge, type StepInput } from '../../../model/workflow/graphs/graph.js'
 import {
   COLLECTED_BYTES_MAX,
   encodeRunValue,
@@ -135,15 +135,15 @@ class GraphValues {
     const { nodes, result } = built.graph
     const count = 1 + nodes.reduce((sum, { inputs }) => sum + inputs.length, 0)
     const inlineBytesMax = Math.max(STORED_BYTES_MIN, GRAPH_VALUES_BYTES_TARGET / count)
-    const replace = (input: NodeInput): NodeInput => {
+    const replace = (input: StepInput): StepInput => {
       if (isEdge(input)) return input
       const bytes = encodeRunValue('a value in the graph', input.value, COLLECTED_BYTES_MAX)
       if (bytes.length <= inlineBytesMax && !isLargeValue(input.value)) return input
       return { value: this.#referenceTo(input.value, bytes, LARGE_VALUE_BYTES_MAX) }
     }
     // The arguments of an entity's command stay, because they go into its message, and an entity cannot load a value.
-    const replaced = nodes.map((node) =>
-      node.type === 'command' ? node : { ...node, inputs: node.inputs.map(replace) },
+    const replaced = nodes.map((step) =>
+      step.type === 'command' ? step : { ...step, inputs: step.inputs.map(replace) },
     )
     return { ...built, graph: { ...built.graph, nodes: replaced, result: replace(result) } }
   }

@@ -1,7 +1,7 @@
 /** Garbage collection of the large values of runs. */
 import type { Bucket, BucketInfo } from '../../../../client/buckets/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import type { ValueKey } from '../../../model/workflow/rows/large-values.js'
 import type { AppPorts } from '../../base/ports.js'
 import type { Shard } from '../../owner/shard.js'

@@ -23,7 +23,7 @@ interface ChargedList {
  * same query share one `WatchedList`.
  *
  * A list is sent to its watchers as feeds. A list counts toward the host's memory budget for feeds, and is charged to
- * the *payers* of its first watcher: the host, and for a browser also its user and network.
+ * the payers of its first watcher (see `FeedBudget`).
  */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }

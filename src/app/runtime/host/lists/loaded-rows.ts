@@ -8,7 +8,7 @@
 import type { Key } from '../../../../common/base/ids.js'
 import type { BoundedSpan } from '../../../../common/base/index-keys.js'
 import type { AppLimits } from '../../../model/entity/limits.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 
 export interface ListShape {
   /** The keys of the whole list. */

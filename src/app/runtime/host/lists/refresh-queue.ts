@@ -10,10 +10,10 @@ const BYTES_PER_READ = 16 * 1024
 /**
  * Limits how often a host reads watched lists again after they have changed.
  *
- * Time is divided into *rounds*, each with a budget of reads. A read is charged to all *payers* of one watcher: the
- * host, and for a browser also all browsers together, its user and its network. Each payer may use its `share` of the
- * budget. A stale list is read as soon as any one of its watchers has budget left with all its payers. So a client that
- * watches many busy lists slows down only the lists that nobody else watches.
+ * Time is divided into *rounds*, each with a budget of reads. A read is charged to all payers of one watcher: the host,
+ * and for a browser also all browsers together, its user and its network. Each payer may use its `share` of the budget.
+ * A stale list is read as soon as any one of its watchers has budget left with all its payers. So a client that watches
+ * many busy lists slows down only the lists that nobody else watches.
  */
 export class RefreshQueue {
   readonly #clock: Clock

@@ -1,14 +1,14 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { AnyQuery } from '../../../../common/base/index-keys.js'
-import { messageOf, type Outcome } from '../../../model/entity/outcome.js'
+import { messageOf, type Outcome } from '../../../model/entity/calls/outcome.js'
 import { EditWriter, NO_EDIT } from '../../../model/entity/patch/edit-writer.js'
-import { decodeArguments, encode } from '../../../model/entity/values.js'
+import { decodeArguments, encode } from '../../../model/entity/values/values.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import {
+  type FeedEntry,
   FORMER_FEED_PREFIX,
   type Respond,
   type ViewCursor,
-  type ViewStep,
   type WatchRequest,
 } from '../../base/messages.js'
 import { coalesced } from '../../base/timing.js'
@@ -79,8 +79,8 @@ export class WatchedList {
     const firstRead = this.#readsStarted + 1
     const rules: PollRules = {
       prepare: (feed, cursor) => this.#prepare(feed, cursor, { through, firstRead }),
-      firstSteps: (feed, cursor) =>
-        this.#stepsFromFormerFeed(feed, cursor) ?? [{ position: feed.position, outcome: feed.encoded() }],
+      firstEntries: (feed, cursor) =>
+        this.#entriesFromFormerFeed(feed, cursor) ?? [{ position: feed.position, outcome: feed.encoded() }],
     }
     // All feeds have the same query, so only `through` tells them apart.
     this.watchers.poll({ ...request, args: encode([through]) }, rules, respond)
@@ -194,10 +194,10 @@ export class WatchedList {
    * Returns the edits for a watcher that has a value of another feed of this list, as after it has asked for more rows.
    * They have only the rows that it lacks. Returns null if it needs the whole value.
    */
-  #stepsFromFormerFeed(feed: ViewFeed, [, watchedFeed, position]: ViewCursor): ViewStep[] | null {
+  #entriesFromFormerFeed(feed: ViewFeed, [, watchedFeed, position]: ViewCursor): FeedEntry[] | null {
     if (!watchedFeed?.startsWith(FORMER_FEED_PREFIX)) return null
     const former = [...this.watchers.feeds].find(({ name }) => FORMER_FEED_PREFIX + name === watchedFeed)
-    const missed = former?.stepsAfter(position)
+    const missed = former?.entriesAfter(position)
     if (!former || !missed || !('reply' in former.outcome) || !('reply' in feed.outcome)) return null
     const edit = new EditWriter().between(former.outcome.reply, feed.outcome.reply)
     return [...missed, { position: feed.position, edit: edit === NO_EDIT ? EMPTY_EDIT : edit }]

@@ -25,7 +25,7 @@
  *
  * A read takes time, during which another attempt of the same call may run. Its result therefore says up to which
  * revision it holds, and `classify` checks the later commits in `RecentCalls`. An answer is valid only until the
- * entity's next step (state transition), so run a new call without awaiting anything first.
+ * entity's next transition, so run a new call without awaiting anything first.
  */
 import { BoundedSet } from '../../../../common/base/bounded.js'
 import type { Call } from '../../../model/entity/machine.js'
@@ -56,7 +56,7 @@ const NEW: CallVerdict = { kind: 'new' }
 const TOO_OLD: CallVerdict = { kind: 'tooOld' }
 const NEEDS_READ: CallVerdict = { kind: 'needsRead' }
 
-/** The entity's present log, including the steps that are not committed yet. */
+/** The entity's present log, including the transitions that are not committed yet. */
 export interface CurrentLog {
   /** It is 0 if the log is empty. */
   readonly revision: number

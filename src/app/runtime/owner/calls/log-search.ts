@@ -7,12 +7,12 @@
  * outlives the log.
  */
 
-import type { StoredCommit } from '../../../model/entity/commit.js'
+import type { Outcome } from '../../../model/entity/calls/outcome.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
 import type { Call } from '../../../model/entity/machine.js'
-import type { Outcome } from '../../../model/entity/outcome.js'
-import { receiptKey } from '../../../model/entity/receipts.js'
+import { receiptKey } from '../../../model/entity/messages/receipts.js'
 import { type EntityKey, hash } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { rowsNewestFirst } from '../../base/log.js'
 import { IDEMPOTENT_CALL_PREFIX } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'

@@ -2,17 +2,17 @@
  * Serves a request with calls to one entity. It *classifies* each call as new, repeated or too old, which may need a
  * read from the store. It then runs the new ones, and replies after the commit.
  *
- * Running a call is one *step* (state transition) of the entity. The step is undone if it sends a message to a full
- * receiver. The shard's driver may defer, hold or refuse calls.
+ * Running a call is one transition of the entity. The transition is undone if it sends a message to a full receiver.
+ * The shard's driver may defer, hold or refuse calls.
  */
 import { assertNever } from '../../../../common/base/assert.js'
+import { type Outcome, RejectedError } from '../../../model/entity/calls/outcome.js'
 import type { Call } from '../../../model/entity/machine.js'
-import type { Receiver } from '../../../model/entity/message-queues.js'
-import { type Outcome, RejectedError } from '../../../model/entity/outcome.js'
-import { MESSAGE_EXPIRED, receiptRow } from '../../../model/entity/receipts.js'
+import type { Receiver } from '../../../model/entity/messages/message-queues.js'
+import { MESSAGE_EXPIRED, receiptRow } from '../../../model/entity/messages/receipts.js'
+import { ReceiverFullError } from '../../../model/entity/messages/send-gate.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
-import { ReceiverFullError } from '../../../model/entity/send-gate.js'
-import { decodeArguments, encode } from '../../../model/entity/values.js'
+import { decodeArguments, encode } from '../../../model/entity/values/values.js'
 import { type CallsRequest, failureOf, overloaded, type Respond, unavailable } from '../../base/messages.js'
 import { withTraceparent } from '../../base/tracing.js'
 import type { Activation, LoadedEntity } from '../activation.js'
@@ -166,9 +166,9 @@ function tryCall(
 }
 
 /**
- * Runs the command, and adds its step to the shard's next batch.
+ * Runs the command, and adds its transition to the shard's next batch.
  *
- * @throws ReceiverFullError if the step has been undone.
+ * @throws ReceiverFullError if the transition has been undone.
  */
 function runCall(
   { activation, request }: CallBatch,
@@ -190,17 +190,19 @@ function runCall(
 
   machine.incarnations.purged = purgedLogsOf(activation)
   machine.driverData = driver?.dataForCall?.(activation, call)
-  const takeStep = () =>
+  const takeTransition = () =>
     machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))
-  const takeTracedStep = span ? () => span.run(takeStep) : takeStep
-  const { step, outcome, failure } = host.cpuQuotas.meter(accounts, () => guard.run(takeTracedStep, invocation))
+  const takeTracedTransition = span ? () => span.run(takeTransition) : takeTransition
+  const { transition, outcome, failure } = host.cpuQuotas.meter(accounts, () =>
+    guard.run(takeTracedTransition, invocation),
+  )
 
   deduplicator.onRun(call)
-  if (call.receipt === 'keep' && !isExpired) step.rows.push(receiptRow(key, call.id, outcome))
-  if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
-  activation.record(machine, step, accounts)
+  if (call.receipt === 'keep' && !isExpired) transition.rows.push(receiptRow(key, call.id, outcome))
+  if (hasRecord(call)) transition.rows.push(...recordRows(machine, transition.commit, outcome))
+  activation.record(machine, transition, accounts)
 
-  const result = failure === null ? resultOf(step.commit.outcome!) : 'failed'
+  const result = failure === null ? resultOf(transition.commit.outcome!) : 'failed'
   metrics?.onCall(machine.definition.type, result)
   if (span) shard.commits.afterCommit(() => span.end({ 'holdfast.outcome': result }, failure?.message))
   if (failure !== null && failure.code !== 'INVALID_ARGUMENT') logHandlerError(logger, failure)

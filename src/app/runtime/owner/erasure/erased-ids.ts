@@ -10,7 +10,8 @@
  * and writes a row for each erasure. An id gets its count from the copy and its own rows, so it does not matter how many
  * other ids the shard erases while it catches up.
  */
-import { laterOf, type PurgedLogs } from '../../../model/entity/incarnation.js'
+import { type EarlierLogs, laterOf } from '../../../model/entity/lifecycle/incarnation.js'
+import { NO_USES, RECENT_MAX, withUse } from '../../../model/entity/lifecycle/use-counts.js'
 import {
   type Incarnation,
   keys,
@@ -19,7 +20,6 @@ import {
   type RowWrite,
   type UseCounts,
 } from '../../../model/entity/rows.js'
-import { NO_USES, RECENT_MAX, withUse } from '../../../model/entity/use-counts.js'
 import { failureOf, type Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
 import type { ShardServices } from '../services.js'
@@ -65,7 +65,7 @@ export function erasedIdsFor(activation: Activation): UseCounts {
 }
 
 /** Returns what the next incarnation under the activation's id follows. */
-export function purgedLogsOf(activation: Activation): PurgedLogs {
+export function purgedLogsOf(activation: Activation): EarlierLogs {
   const { shard } = activation
   const frozen = frozenCountsOf(shard)
   const known = sinceFreeze.get(activation)

@@ -12,10 +12,10 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import type { StoredCommit } from '../../../model/entity/commit.js'
 import { renewedOriginRow } from '../../../model/entity/live/state.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
 import { type EntityKey, entityName, keys, type RowKey, type Snapshot } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import { rowsOldestFirst } from '../../base/log.js'
 import type { Obstacle } from '../../base/messages.js'
 import { readRetentionHolds } from '../consumer-holds.js'

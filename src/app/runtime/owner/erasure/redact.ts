@@ -5,9 +5,9 @@
  * The blank commit keeps hashes of the ids of the erased calls. From them, the entity can tell whether a call that
  * arrives late has already run.
  */
-import { type ErasedCalls, type StoredCommit, startsLog } from '../../../model/entity/commit.js'
+import { type ErasedCalls, type StoredCommit, startsLog } from '../../../model/entity/log/commit.js'
 import { type EntityKey, hash, keys } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { rowsNewestFirst } from '../../base/log.js'
 import { type CleanedShard, write } from './rows.js'
 

@@ -1,6 +1,6 @@
 import { assert } from '../../../../common/base/assert.js'
-import { isChange } from '../../../model/entity/commit.js'
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
+import { isChange } from '../../../model/entity/log/commit.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
 import type { ShardServices } from '../services.js'
 import { NOTHING_STORED, type ShardIndexes, type StoredEntries } from './shard-indexes.js'
@@ -22,7 +22,7 @@ export class EntityEntries {
     this.#stored = isNew ? NOTHING_STORED : null
   }
 
-  /** False while the entity has rows that no step covers, and that another load would miss. */
+  /** False while the entity has rows that no transition covers, and that another load would miss. */
   get isCommitted(): boolean {
     return this.#uncommittedWrites === 0
   }
@@ -46,12 +46,12 @@ export class EntityEntries {
     })
   }
 
-  /** Adds the rows for a step's change of the state to the step. */
-  addTo(step: Step, machine: EntityMachine): void {
-    if (isChange(step.commit)) step.rows.push(...this.#update(machine, true))
+  /** Adds the rows for a transition's change of the state to the transition. */
+  addTo(transition: Transition, machine: EntityMachine): void {
+    if (isChange(transition.commit)) transition.rows.push(...this.#update(machine, true))
   }
 
-  /** Corrects the entries of a state that no step has changed, but that is new to an index or has been migrated. */
+  /** Corrects the entries of a state that no transition has changed, but that is new to an index or has been migrated. */
   reconcile(machine: EntityMachine): void {
     const rows = this.#update(machine, false)
     if (rows.length === 0) return

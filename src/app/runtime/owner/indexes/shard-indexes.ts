@@ -11,7 +11,6 @@
 import { assert } from '../../../../common/base/assert.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../../../model/entity/definition.js'
-import { isEqualValue } from '../../../model/entity/equality.js'
 import {
   EMPTY_CATALOG,
   expectIndexFormat,
@@ -36,6 +35,7 @@ import {
 import { entryWrites, indexKeys } from '../../../model/entity/indexes/rows.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import { compareIds, type EntityKey, type RowWrite } from '../../../model/entity/rows.js'
+import { isEqualValue } from '../../../model/entity/values/equality.js'
 import { retryTransient } from '../../base/timing.js'
 import { updateCatalog } from '../../storage/indexes/catalog.js'
 import type { HostServices, ShardServices } from '../services.js'

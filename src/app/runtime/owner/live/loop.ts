@@ -1,19 +1,19 @@
 /**
  * Runs the ticks of an entity's live state, and stores its checkpoints. A tick changes only memory, unless it takes a
- * durable *step* (a state transition of the entity, which is committed), for example by emitting an event. Its result
- * is then shown to watchers only once that step is committed.
+ * transition, for example by emitting an event. Its result is then shown to watchers only once that transition is
+ * committed.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { Inputs, parseInput } from '../../../model/entity/live/inputs.js'
 import { LiveState } from '../../../model/entity/live/state.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from '../../../model/entity/live/types.js'
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
-import { messageOf } from '../../../model/entity/outcome.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
+import { TICK_TIMER } from '../../../model/entity/pending/timers.js'
 import { type EntityKey, entityName, keys } from '../../../model/entity/rows.js'
-import { TICK_TIMER } from '../../../model/entity/timers.js'
-import { HANDLER_BACKOFF } from '../step-runner.js'
+import { HANDLER_BACKOFF } from '../transition-runner.js'
 import type { LiveActivation } from './services.js'
 import type { Ticking } from './ticker.js'
 import { LiveViews } from './views.js'
@@ -57,7 +57,7 @@ export class LiveLoop implements Ticking {
     return this.#state?.nanPlace
   }
 
-  /** Starts or stops the ticks. Call it after every load and step, which may change who is present. */
+  /** Starts or stops the ticks. Call it after every load and transition, which may change who is present. */
   followPresence(): void {
     const { machine, shard } = this.#activation
     const shouldTick = machine !== null && machine.pending.present.size > 0
@@ -78,14 +78,14 @@ export class LiveLoop implements Ticking {
     this.#failure = null
   }
 
-  /** Forgets the live state. The step that deletes the entity also deletes its checkpoint. */
+  /** Forgets the live state. The transition that deletes the entity also deletes its checkpoint. */
   onDeleted(revision: number): void {
     this.#state = this.#stateFrom({})
     this.#unpublished = []
     this.views.clear(revision)
   }
 
-  /** Shows watchers the newest state whose tick could see only committed steps. */
+  /** Shows watchers the newest state whose tick could see only committed transitions. */
   publish(): void {
     const { committed } = this.#activation
     const count = this.#unpublished.findLastIndex(({ revision }) => revision <= committed) + 1
@@ -114,7 +114,7 @@ export class LiveLoop implements Ticking {
     if (machine === null || state === null || !this.#isTicking) return false
     if (this.#failure !== null && startedMs < this.#failure.retryAtMs) return false
     const inputs = this.#inputs.update(activation.presence!.inputs(), machine.pending.present)
-    const hasTicked = this.#attemptStep(machine, () => state.tick(machine, inputs, shard.nowMs()))
+    const hasTicked = this.#attemptTransition(machine, () => state.tick(machine, inputs, shard.nowMs()))
     if (!hasTicked) return false
     metrics?.onTick(shard.definition.type, clock.monotonicMs() - startedMs)
     this.#failure = null
@@ -125,11 +125,11 @@ export class LiveLoop implements Ticking {
   }
 
   /** Returns false if the tick has failed, or must wait for a receiver that is full. */
-  #attemptStep(machine: EntityMachine, tick: () => Step | null): boolean {
-    const { shard, steps, outbox } = this.#activation
+  #attemptTransition(machine: EntityMachine, tick: () => Transition | null): boolean {
+    const { shard, transitions, outbox } = this.#activation
     const backpressure = outbox?.backpressure
     if (backpressure && backpressure.timerReadyAtMs(machine, TICK_TIMER) > shard.nowMs()) return false
-    return steps.attempt(machine, {
+    return transitions.attempt(machine, {
       take: tick,
       invocation: { handler: 'the tick', input: '', isScheduled: true },
       onFailure: this.#onFailure,

@@ -1,19 +1,19 @@
 /** Serves the watchers of the views of an entity's live state. */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { missingEntityError, requiresEntity } from '../../../model/entity/existence.js'
+import { type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/calls/outcome.js'
+import { missingEntityError, requiresEntity } from '../../../model/entity/lifecycle/existence.js'
 import { evaluateLiveView } from '../../../model/entity/live/view.js'
-import { type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { cloneValue, encode } from '../../../model/entity/values.js'
-import { inputOf, type ViewInvocation } from '../../../model/entity/view.js'
-import type { Respond, ViewCursor, ViewStep, WatchRequest } from '../../base/messages.js'
+import { cloneValue, encode } from '../../../model/entity/values/values.js'
+import { inputOf, type ViewInvocation } from '../../../model/entity/views/view.js'
+import type { FeedEntry, Respond, ViewCursor, WatchRequest } from '../../base/messages.js'
 import type { ViewFeed } from '../watch/view-feed.js'
-import { failureStep, type PollRules, ViewWatchers } from '../watch/view-watchers.js'
+import { failureEntry, type PollRules, ViewWatchers } from '../watch/view-watchers.js'
 import type { LiveActivation } from './services.js'
 
 /** Much of a live state changes in each tick, so a watcher that is further behind is better off with the whole value. */
-const STEPS_MAX = 8
+const ENTRIES_MAX = 8
 
 /**
  * Feeds the watched views of a live state. A position counts the published states. These are frozen, so a view need not
@@ -63,18 +63,18 @@ export class LiveViews implements PollRules {
     if (feed.recordedPosition === this.#position) return true
     feed.record(this.#position, this.#evaluate)
     feed.maybePublish(this.#position, this.#writer)
-    feed.trim(STEPS_MAX)
+    feed.trim(ENTRIES_MAX)
     return true
   }
 
-  firstSteps(feed: ViewFeed, [, lastFeed]: ViewCursor): ViewStep[] {
+  firstEntries(feed: ViewFeed, [, lastFeed]: ViewCursor): FeedEntry[] {
     if (this.#state !== null) return [{ position: feed.position, outcome: feed.encoded() }]
     const { key, machine, shard } = this.#activation
     if (requiresEntity(shard.definition) && machine?.exists === false)
       return [{ position: 0, outcome: encode(rejectionOutcome(missingEntityError(key))) }]
     // Watchers without a value keep waiting, because a command may create the entity.
     if (lastFeed === null) return []
-    return [failureStep({ code: 'NOT_FOUND', message: `${entityName(key)} has been deleted` })]
+    return [failureEntry({ code: 'NOT_FOUND', message: `${entityName(key)} has been deleted` })]
   }
 
   get #isDeleted(): boolean {

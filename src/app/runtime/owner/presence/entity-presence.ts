@@ -5,14 +5,14 @@
  */
 import { nominalBackoffMs } from '../../../../common/base/backoff.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
-import type { PresenceChange } from '../../../model/entity/presence.js'
+import type { PresenceChange } from '../../../model/entity/pending/presence.js'
+import { PRESENCE_TIMER } from '../../../model/entity/pending/timers.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { PRESENCE_TIMER } from '../../../model/entity/timers.js'
 import { DONE, failure, type HostReply, LEASE_MS, type LeasesRequest } from '../../base/messages.js'
 import type { Backpressure } from '../backpressure.js'
 import type { FailureIndex } from '../failures.js'
 import type { ShardServices } from '../services.js'
-import { HANDLER_BACKOFF, type SteppingEntity } from '../step-runner.js'
+import { HANDLER_BACKOFF, type TransitioningEntity } from '../transition-runner.js'
 import { LeaseTable } from './lease-table.js'
 import { type PresenceSweeper, sweepsIn } from './sweeper.js'
 
@@ -20,10 +20,10 @@ import { type PresenceSweeper, sweepsIn } from './sweeper.js'
  * An entity runs at most this many presence handlers before it waits for their commit, so that other entities can run
  * too.
  */
-const STEPS_PER_BATCH_MAX = 256
+const TRANSITIONS_PER_BATCH_MAX = 256
 
 /** What `EntityPresence` uses of its `Activation`. */
-interface PresenceHost extends SteppingEntity {
+interface PresenceHost extends TransitioningEntity {
   readonly shard: ShardServices & {
     readonly activations: ReadonlyMap<string, unknown>
     readonly failures: FailureIndex
@@ -95,7 +95,7 @@ export class EntityPresence {
     if (!this.#needsCheck) return
     this.#needsCheck = false
     for (const [at, change] of this.#dueChanges(machine).entries()) {
-      this.#needsCheck = at === STEPS_PER_BATCH_MAX
+      this.#needsCheck = at === TRANSITIONS_PER_BATCH_MAX
       if (this.#needsCheck) break
       this.#run(machine, change)
       // After a reload the rest waits for the next sweep. Otherwise a series of failures would starve the calls.
@@ -178,9 +178,9 @@ export class EntityPresence {
   }
 
   #run(machine: EntityMachine, change: PresenceChange): void {
-    const { shard, key, steps, outbox } = this.#entity
+    const { shard, key, transitions, outbox } = this.#entity
     const { handler, caller } = change
-    const hasRun = steps.attempt(machine, {
+    const hasRun = transitions.attempt(machine, {
       take: () => machine.changePresence(change, shard.nowMs()),
       invocation: { handler: `the ${handler} handler`, input: caller },
       onFailure: (error) => shard.failures.onPresenceFailed(key.id, change, error),

@@ -1,9 +1,9 @@
 /** Resends and discards the dead letters of an entity, for an operator. */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { deadLetterKey } from '../../../model/entity/message.js'
-import { resendMessage } from '../../../model/entity/repairs.js'
+import { resendMessage } from '../../../model/entity/lifecycle/repairs.js'
+import { deadLetterKey } from '../../../model/entity/messages/message.js'
 import type { DeadLetterMessage, PendingMessage, RowWrite } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import {
   type DeadLetterRequest,
   type Failure,
@@ -51,9 +51,9 @@ function resend(sender: Activation, message: PendingMessage, deletion: RowWrite)
   if (machine === null) return sender.loadFailure
   if (isFull(machine, message)) return outboxFull(machine, message)
   try {
-    const step = guard.run(() => resendMessage(machine, message, shard.nowMs()))
-    step.rows.push(deletion)
-    sender.record(machine, step)
+    const transition = guard.run(() => resendMessage(machine, message, shard.nowMs()))
+    transition.rows.push(deletion)
+    sender.record(machine, transition)
     return null
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error

@@ -1,6 +1,6 @@
-import type { LogTail } from '../../../model/entity/log-tail.js'
-import { withoutState } from '../../../model/entity/repairs.js'
-import { encode } from '../../../model/entity/values.js'
+import { withoutState } from '../../../model/entity/lifecycle/repairs.js'
+import type { LogTail } from '../../../model/entity/log/log-tail.js'
+import { encode } from '../../../model/entity/values/values.js'
 import { readEntity, type StoredEntity } from '../../base/log.js'
 import type { Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
@@ -28,6 +28,6 @@ function recordDeletion(activation: Activation, tail: LogTail): void {
   // Without its state, the entity can also be deleted by a lower version than the one that has stored it.
   const empty = withoutState(tail)
   const machine = activation.machineAt({ ...empty, snapshot: { ...empty.snapshot, schemaVersion: 1 } })
-  const step = activation.guard.run(() => machine.step((ctx) => ctx.delete(), activation.shard.nowMs()))
-  activation.record(machine, step)
+  const transition = activation.guard.run(() => machine.transition((ctx) => ctx.delete(), activation.shard.nowMs()))
+  activation.record(machine, transition)
 }

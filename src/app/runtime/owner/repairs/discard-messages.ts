@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../../../common/base/arguments.js'
-import { discardMessage } from '../../../model/entity/repairs.js'
+import { discardMessage } from '../../../model/entity/lifecycle/repairs.js'
 import type { PendingMessage } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import { type DiscardMessagesRequest, failure, type Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
 
@@ -19,8 +19,8 @@ export function discardMessages(activation: Activation, request: DiscardMessages
   const pending = [...machine.pending.messages.values()]
   const messages = pending.filter((message) => isSelected(message, request)).slice(0, DISCARDS_MAX)
   for (const message of messages) {
-    const step = guard.run(() => discardMessage(machine, message, shard.nowMs()))
-    activation.record(machine, step)
+    const transition = guard.run(() => discardMessage(machine, message, shard.nowMs()))
+    activation.record(machine, transition)
   }
   activation.outbox?.prune(machine.pending)
   const outcomes = [encode({ reply: messages.length })]

@@ -5,9 +5,9 @@ import { failure, failureOf, type HostReply, type Respond } from '../../base/mes
 import type { Activation } from '../activation.js'
 
 export interface OfflineRepair<Stored> {
-  /** Reads from the store, which by then has all of the entity's steps. It is repeated after a transient error. */
+  /** Reads from the store, which by then has all of the entity's transitions. It is repeated after a transient error. */
   read(): Promise<Stored>
-  /** Records the repair's steps, and returns the encoded outcome. If it throws, it must have recorded nothing. */
+  /** Records the repair's transitions, and returns the encoded outcome. If it throws, it must have recorded nothing. */
   apply(stored: Stored): Uint8Array
 }
 

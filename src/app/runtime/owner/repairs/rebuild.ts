@@ -1,13 +1,13 @@
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import type { StoredCommit } from '../../../model/entity/commit.js'
-import { isEqualValue } from '../../../model/entity/equality.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { protectBuiltIns } from '../../../model/entity/isolation/built-ins.js'
-import type { LogTail } from '../../../model/entity/log-tail.js'
-import { messageOf } from '../../../model/entity/outcome.js'
-import { replaceState, withoutState } from '../../../model/entity/repairs.js'
+import { replaceState, withoutState } from '../../../model/entity/lifecycle/repairs.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
+import type { LogTail } from '../../../model/entity/log/log-tail.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
-import { decode, encodeChecked } from '../../../model/entity/values.js'
+import { isEqualValue } from '../../../model/entity/values/equality.js'
+import { decode, encodeChecked } from '../../../model/entity/values/values.js'
 import { entityExists, readEntity, readTail, rowsOldestFirst, trimmedError } from '../../base/log.js'
 import type { RebuildRequest, Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
@@ -27,11 +27,11 @@ export function rebuildEntity(activation: Activation, { from, dryRun }: RebuildR
   }
   const apply = ({ tail, state }: { tail: LogTail; state: unknown }) => {
     const machine = activation.machineAt(withoutState(tail))
-    // A dry run builds the step too, to find out whether it can be stored.
-    const step = replaceState(machine, state, shard.nowMs())
-    const reply = { revision: dryRun ? tail.revision : step.revision, state }
+    // A dry run builds the transition too, to find out whether it can be stored.
+    const transition = replaceState(machine, state, shard.nowMs())
+    const reply = { revision: dryRun ? tail.revision : transition.revision, state }
     const outcome = encodeChecked('the state', { reply }, limits)
-    if (!dryRun) activation.record(machine, step)
+    if (!dryRun) activation.record(machine, transition)
     return outcome
   }
   repairOffline(activation, { read, apply }, respond)

@@ -2,17 +2,17 @@ import type { Holdfast } from '../../../../client/types.js'
 import { anyOf, exactly, isCount, listOf, objectOf, tupleOf } from '../../../../common/base/checks.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isTimerName } from '../../../model/entity/definition.js'
-import type { LogTail } from '../../../model/entity/log-tail.js'
-import { restoreState, withoutState } from '../../../model/entity/repairs.js'
+import { restoreState, withoutState } from '../../../model/entity/lifecycle/repairs.js'
 import {
   decideRestore,
   type EntityImage,
   type RestoreOutcome,
   tailOfImage,
   timersOf,
-} from '../../../model/entity/restore.js'
+} from '../../../model/entity/lifecycle/restore.js'
+import type { LogTail } from '../../../model/entity/log/log-tail.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { readEntity, rowsOldestFirst } from '../../base/log.js'
 import type { Respond, RestoreRequest } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
@@ -93,9 +93,9 @@ function restoreImage(
   if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
 
   const timers = timersOf(image).filter(({ dueMs }) => dueMs > nowMs || request.dueTimers === 'fire')
-  // A dry run builds the step too, to find out whether it can be stored.
-  const step = restoreState(machine, { ...image, timers }, nowMs)
-  if (!request.dryRun) activation.record(machine, step)
+  // A dry run builds the transition too, to find out whether it can be stored.
+  const transition = restoreState(machine, { ...image, timers }, nowMs)
+  if (!request.dryRun) activation.record(machine, transition)
   return outcome
 }
 

@@ -1,4 +1,4 @@
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import type { Respond } from '../../base/messages.js'
 import type { Activation } from '../activation.js'
 

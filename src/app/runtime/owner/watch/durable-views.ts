@@ -4,19 +4,19 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
-import { isChange } from '../../../model/entity/commit.js'
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
+import { isChange } from '../../../model/entity/log/commit.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import type { Respond, WatchRequest } from '../../base/messages.js'
 import type { ActiveEntity } from '../active-entity.js'
 import type { CpuAccount } from '../cpu-quotas.js'
 import type { ViewFeed } from './view-feed.js'
-import { failureStep, type PollRules, ViewWatchers } from './view-watchers.js'
+import { failureEntry, type PollRules, ViewWatchers } from './view-watchers.js'
 
 /**
- * Feeds the watched views of a durable state. A position is a revision. Views run right after a step, because the state
- * may have moved on when the step is committed, and their values are published then.
+ * Feeds the watched views of a durable state. A position is a revision. Views run right after a transition, because the
+ * state may have moved on when the transition is committed, and their values are published then.
  */
 export class DurableViews {
   readonly watchers: ViewWatchers
@@ -35,18 +35,18 @@ export class DurableViews {
         // A watcher's first value is linearizable, so it is no older than the poll.
         return name === feed.name || feed.hasPublished(revision)
       },
-      firstSteps: (feed, [, , seen]) => {
+      firstEntries: (feed, [, , seen]) => {
         // The watcher's revision may be from the log of an earlier entity with this id, and then says nothing.
         const isPurged = seen < firstRevision
         if (!isPurged && seen > revision)
-          return [failureStep(futureRevisionError(this.#entity.key, { from: seen, revision }))]
+          return [failureEntry(futureRevisionError(this.#entity.key, { from: seen, revision }))]
         return [{ position: isPurged ? feed.position : Math.max(seen, feed.position), outcome: feed.encoded() }]
       },
     }
     this.watchers.poll(request, rules, respond)
   }
 
-  record(machine: EntityMachine, { commit }: Step, author: readonly CpuAccount[]): void {
+  record(machine: EntityMachine, { commit }: Transition, author: readonly CpuAccount[]): void {
     // A command can create the entity without an event, which ends the `NOT_FOUND` of its views.
     if (!isChange(commit)) return
     const { feeds } = this.watchers

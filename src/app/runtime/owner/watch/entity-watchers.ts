@@ -1,4 +1,4 @@
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import type { EventsRequest, Respond, WatchRequest } from '../../base/messages.js'
 import type { ActiveEntity } from '../active-entity.js'
 import type { CpuAccount } from '../cpu-quotas.js'
@@ -29,13 +29,13 @@ export class EntityWatchers {
     }
   }
 
-  /** Prepares the updates for a step that is not committed yet. `author` pays for the CPU time of the views. */
-  record(machine: EntityMachine, step: Step, author: readonly CpuAccount[]): void {
-    this.#events?.record(step)
-    this.#views?.record(machine, step, author)
+  /** Prepares the updates for a transition that is not committed yet. `author` pays for the CPU time of the views. */
+  record(machine: EntityMachine, transition: Transition, author: readonly CpuAccount[]): void {
+    this.#events?.record(transition)
+    this.#views?.record(machine, transition, author)
   }
 
-  /** Sends the updates of the steps that are committed. */
+  /** Sends the updates of the transitions that are committed. */
   publish(): void {
     this.#events?.publish()
     this.#views?.publish()

@@ -2,9 +2,9 @@
  * Watchers follow an entity's events by long polling. Each poll names the last revision that the watcher has seen. It
  * is answered with the events of later commits, once those are durable.
  */
-import { type Commit, decodeCommit, startsLog } from '../../../model/entity/commit.js'
-import type { EntityMachine, Step } from '../../../model/entity/machine.js'
-import { encode } from '../../../model/entity/values.js'
+import { type Commit, decodeCommit, startsLog } from '../../../model/entity/log/commit.js'
+import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
+import { encode } from '../../../model/entity/values/values.js'
 import { rowsOldestFirst, trimmedError } from '../../base/log.js'
 import {
   type EventsRequest,
@@ -62,7 +62,7 @@ export class EventWatchers {
     if (!this.#maybeRespond(poll, isFirst)) this.#polls.push(poll)
   }
 
-  record({ revision, commit }: Step): void {
+  record({ revision, commit }: Transition): void {
     if (commit.events === undefined) return
     // Copy the bytes, so that they do not keep the encoder's whole buffer alive.
     const bytes = encodeEvents(commit).slice()

@@ -8,7 +8,7 @@
  *
  * Memory is charged to payers, and CPU time to accounts. A watcher's cursor says who the watcher is.
  */
-import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
+import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/views/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
 import { type CpuAccount, cpuAccountsOf, NO_ACCOUNTS } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'

@@ -3,18 +3,16 @@
  *
  * Each value has a *position*. For a view of the durable state, that is the entity's revision. For a view of the live
  * state, which a game loop changes in memory, it counts the published ticks. A value is first *recorded*, right after
- * the change. It is *published* to watchers only once that change is committed. Watchers then get an *edit*, which is
- * the difference from the previous value, as JSON text. A *step* (`ViewStep`) here is one published change: an edit, or
- * a whole new value.
+ * the change. It is *published* to watchers only once that change is committed. Watchers then get it as a `FeedEntry`.
  */
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import type { Outcome } from '../../../model/entity/calls/outcome.js'
 import type { AppLimits } from '../../../model/entity/limits.js'
-import type { Outcome } from '../../../model/entity/outcome.js'
 import { type EditWriter, NO_EDIT } from '../../../model/entity/patch/edit-writer.js'
-import { encode, encodeChecked } from '../../../model/entity/values.js'
-import type { ViewInvocation } from '../../../model/entity/view.js'
-import { type ViewStep, viewStepBytes } from '../../base/messages.js'
+import { encode, encodeChecked } from '../../../model/entity/values/values.js'
+import type { ViewInvocation } from '../../../model/entity/views/view.js'
+import { type FeedEntry, feedEntryBytes } from '../../base/messages.js'
 
 /**
  * Each character of an edit adds at most this many bytes to the encoded value. For example, the three characters `0.1`
@@ -72,9 +70,9 @@ export class ViewFeed {
    * The published changes after the value at `#basePosition`, oldest first. `#basePosition` is -1 until there is a
    * value.
    */
-  readonly #steps: ViewStep[] = []
+  readonly #entries: FeedEntry[] = []
   #basePosition = -1
-  #stepBytes = 0
+  #entryBytes = 0
 
   constructor(name: string, invocation: ViewInvocation, limits: AppLimits, accounting = UNCOUNTED) {
     this.name = name
@@ -96,7 +94,7 @@ export class ViewFeed {
 
   /** The position of the newest published change, or -1. */
   get position(): number {
-    return this.#steps.at(-1)?.position ?? this.#basePosition
+    return this.#entries.at(-1)?.position ?? this.#basePosition
   }
 
   /** An estimate of the encoded size of the arguments and the value, which may share most of it with the state. */
@@ -106,7 +104,7 @@ export class ViewFeed {
 
   /** The memory that is held only for watchers that lag. */
   get historyBytes(): number {
-    return this.#stepBytes
+    return this.#entryBytes
   }
 
   /** Whether there is a value, and everything up to this position has been published. */
@@ -131,15 +129,15 @@ export class ViewFeed {
     const count = this.#pending.findLastIndex(({ position }) => position <= upTo) + 1
     if (count === 0) return false
     for (const result of this.#pending.splice(0, count)) this.#advance(result, writer)
-    while (this.#steps.length > 1 && this.#exceedsLimits(this.#steps.length - 1, this.#stepBytes))
-      this.#dropOldestStep()
+    while (this.#entries.length > 1 && this.#exceedsLimits(this.#entries.length - 1, this.#entryBytes))
+      this.#dropOldestEntry()
     return true
   }
 
   /** Returns the changes for a watcher that has this feed's value at a position. Null if they are no longer kept. */
-  stepsAfter(position: number): ViewStep[] | null {
+  entriesAfter(position: number): FeedEntry[] | null {
     if (position < this.#basePosition) return null
-    return this.#steps.slice(this.#steps.findLastIndex((step) => step.position <= position) + 1)
+    return this.#entries.slice(this.#entries.findLastIndex((entry) => entry.position <= position) + 1)
   }
 
   /** Returns the newest published `Outcome`. A value that is too large turns into an error here. */
@@ -159,8 +157,8 @@ export class ViewFeed {
   }
 
   /** Keeps at most this many changes. */
-  trim(stepsMax: number): void {
-    while (this.#steps.length > stepsMax) this.#dropOldestStep()
+  trim(entriesMax: number): void {
+    while (this.#entries.length > entriesMax) this.#dropOldestEntry()
   }
 
   #advance({ position, outcome }: PendingResult, writer: EditWriter): void {
@@ -170,11 +168,11 @@ export class ViewFeed {
     this.#outcome = outcome
     if (edit === NO_EDIT) return
     this.#encoded = null
-    if (edit !== null && this.#admitEdit(edit)) return this.#addStep({ position, edit })
+    if (edit !== null && this.#admitEdit(edit)) return this.#addEntry({ position, edit })
     const encoded = this.encoded()
     if (this.#basePosition === -1) this.#basePosition = position
     else if (encodedBefore === null || !bytesEqual(encodedBefore, encoded))
-      this.#addStep({ position, outcome: encoded })
+      this.#addEntry({ position, outcome: encoded })
   }
 
   /** Returns whether both the edit and the value after it are within the size limit. */
@@ -188,15 +186,15 @@ export class ViewFeed {
     return 'reply' in this.#outcome && bytes <= rowBytesMax
   }
 
-  #addStep(step: ViewStep): void {
-    this.#steps.push(step)
-    this.#stepBytes += viewStepBytes(step)
+  #addEntry(entry: FeedEntry): void {
+    this.#entries.push(entry)
+    this.#entryBytes += feedEntryBytes(entry)
   }
 
-  #dropOldestStep(): void {
-    const step = this.#steps.shift()!
-    this.#basePosition = step.position
-    this.#stepBytes -= viewStepBytes(step)
+  #dropOldestEntry(): void {
+    const entry = this.#entries.shift()!
+    this.#basePosition = entry.position
+    this.#entryBytes -= feedEntryBytes(entry)
   }
 
   #exceedsLimits(count: number, bytes: number): boolean {

@@ -2,20 +2,17 @@
  * Serves the watchers of views. A process watches by long polling. Its poll has a *cursor* for each of its watchers,
  * which names the feed and the position of the value that the watcher has. The poll is answered as soon as any cursor
  * is behind its feed.
- *
- * The reply has *steps* (`ViewStep`), each of which is one change of a view's value. They are unrelated to the steps of
- * entities or workflows.
  */
 import type { ErrorCode } from '../../../../common/base/errors.js'
-import type { Outcome } from '../../../model/entity/outcome.js'
+import type { Outcome } from '../../../model/entity/calls/outcome.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
-import type { ViewDefinition } from '../../../model/entity/view.js'
+import { encode } from '../../../model/entity/values/values.js'
+import type { ViewDefinition } from '../../../model/entity/views/view.js'
 import {
+  type FeedEntry,
   LONG_POLL_MS,
   type Respond,
   type ViewCursor,
-  type ViewStep,
   type ViewUpdate,
   viewUpdateBytes,
   type WatchRequest,
@@ -31,7 +28,7 @@ export interface PollRules {
   /** Brings a feed up to date. Returns false if the whole poll must wait, because this watcher may not see it yet. */
   prepare(feed: ViewFeed, cursor: ViewCursor): boolean
   /** Returns the changes for a watcher that has no value of this feed. An empty list makes the watcher wait. */
-  firstSteps(feed: ViewFeed, cursor: ViewCursor): ViewStep[]
+  firstEntries(feed: ViewFeed, cursor: ViewCursor): FeedEntry[]
 }
 
 /** An entity, or a list, which is watched like one. */
@@ -134,9 +131,9 @@ export class ViewWatchers {
       let update = updates.get(key)
       if (update === undefined) {
         if (limits.exceeds('messageBytesTarget', bytes)) continue
-        const steps = feed === null ? [this.#refusal(cursor)] : stepsFor(feed, cursor, rules)
-        if (steps.length === 0) continue
-        update = { cursors: [], feed: feed?.name ?? null, steps }
+        const entries = feed === null ? [this.#refusal(cursor)] : entriesFor(feed, cursor, rules)
+        if (entries.length === 0) continue
+        update = { cursors: [], feed: feed?.name ?? null, steps: entries }
         updates.set(key, update)
         bytes += viewUpdateBytes(update)
       }
@@ -152,24 +149,24 @@ export class ViewWatchers {
   }
 
   /** Explains why a watcher has got no feed: its CPU quota is used up, or the entity has no room for another feed. */
-  #refusal([caller, , , visitor]: ViewCursor): ViewStep {
+  #refusal([caller, , , visitor]: ViewCursor): FeedEntry {
     const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor, 'watch'))
     if (throttled !== null) return { position: 0, outcome: encode(throttled) }
     const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers, or their values are too large`
-    return failureStep({
+    return failureEntry({
       code: 'OVERLOADED',
       message: `${problem}; let most watchers share a view that is not perCaller`,
     })
   }
 }
 
-/** Returns a step that ends a watch. */
-export function failureStep({ code, message }: { code: ErrorCode; message: string }): ViewStep {
+/** Returns an entry that ends a watch. */
+export function failureEntry({ code, message }: { code: ErrorCode; message: string }): FeedEntry {
   return { position: 0, outcome: encode({ failed: code, message } satisfies Outcome) }
 }
 
-function stepsFor(feed: ViewFeed, cursor: ViewCursor, rules: PollRules): ViewStep[] {
+function entriesFor(feed: ViewFeed, cursor: ViewCursor, rules: PollRules): FeedEntry[] {
   const [, name, position] = cursor
-  if (name !== feed.name) return rules.firstSteps(feed, cursor)
-  return feed.stepsAfter(position) ?? [{ position: feed.position, outcome: feed.encoded() }]
+  if (name !== feed.name) return rules.firstEntries(feed, cursor)
+  return feed.entriesAfter(position) ?? [{ position: feed.position, outcome: feed.encoded() }]
 }

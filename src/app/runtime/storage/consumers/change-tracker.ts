@@ -2,7 +2,7 @@ import type { Change } from '../../../../client/types.js'
 import { onAbort } from '../../../../common/base/abort.js'
 import { commitAt, type ShardPosition } from '../../../model/consumer/partition.js'
 import { type RowKey, type ShardRecord, shardOfRow } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 
 /** A tracker stops at this many entities. What it has collected until then remains valid. */
 const ENTITIES_MAX = 100_000

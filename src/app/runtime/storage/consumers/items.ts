@@ -1,9 +1,6 @@
-/**
- * The items that a consumer's reader produces. A consumer's *offset* records how far it has got: a position in each
- * shard of the source, and the cursor of its watch of the store.
- */
+/** The items that a consumer's reader produces. */
 import type { CommitId, ShardPosition } from '../../../model/consumer/partition.js'
-import type { StoredCommit } from '../../../model/entity/commit.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
 
 /** A commit of the source. With `initial`, it is made up, and delivers the state that an entity had at the start. */
 export interface DeliveredCommit extends StoredCommit {

@@ -6,7 +6,7 @@
  * - `after`: all commits up to this store version (a timestamp) are consumed.
  * - `partial`: of the commits with versions in `(after, partial.upTo]`, those up to the entity `partial.id` and its
  *   `partial.revision` are consumed too, in the order of `compareCommits`.
- * - `changes`: the number of consumed *changes*, which are the commits that have events or set the state.
+ * - `changes`: the number of consumed changes.
  *
  * Every batch of commits also rewrites the shard record, which counts the shard's changes. So the record's version and
  * count are the position of a consumer that has everything.
@@ -23,7 +23,7 @@ import {
   partitionOf,
   type ShardPosition,
 } from '../../../model/consumer/partition.js'
-import { isChange, type StoredCommit } from '../../../model/entity/commit.js'
+import { isChange, type StoredCommit } from '../../../model/entity/log/commit.js'
 import {
   compareIds,
   keys,
@@ -32,7 +32,7 @@ import {
   type ShardRecord,
   shardOfRow,
 } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import type { AppPorts } from '../../base/ports.js'
 import { shardsOf } from '../inspect/lists.js'
 import { ChangeTracker, type ShardChanges } from './change-tracker.js'

@@ -4,15 +4,14 @@
  *
  * A consumer's *position* in a shard is the store version up to which it has handled the commits. Cleanup shortens a
  * log only up to a snapshot that all consumers have passed, unless one is behind by more than its `retentionHold`. So
- * the state at the position, and at every later commit, can normally be read. If not, the commit is reported as
- * *missed*.
+ * the state at the position, and at every later commit, can normally be read. If not, the commit is reported as missed.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type CommitId, commitAt, type ShardPosition } from '../../../model/consumer/partition.js'
-import type { StoredCommit } from '../../../model/entity/commit.js'
 import { applyDelta } from '../../../model/entity/delta/format.js'
-import type { LogTail } from '../../../model/entity/log-tail.js'
+import type { StoredCommit } from '../../../model/entity/log/commit.js'
+import type { LogTail } from '../../../model/entity/log/log-tail.js'
 import {
   type EntityKey,
   keys,
@@ -21,7 +20,7 @@ import {
   type ShardKey,
   type Snapshot,
 } from '../../../model/entity/rows.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { entityExists, readTail, rethrowExpiredScan } from '../../base/log.js'
 import type { DeliveredCommit, SourceItem } from './items.js'
 

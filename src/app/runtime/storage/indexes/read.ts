@@ -22,7 +22,7 @@ import {
 import { signatureOf } from '../../../model/entity/indexes/definition.js'
 import { entrySpan, readinessSpan } from '../../../model/entity/indexes/rows.js'
 import { keys } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import type { IndexSelector } from '../../base/messages.js'
 import type { Directory } from '../../routing/directory.js'
 import type { StoredEntityType } from '../inspect/lists.js'

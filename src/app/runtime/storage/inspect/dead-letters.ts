@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { DeadLetter, ListDeadLettersOptions } from '../../../model/app-types.js'
-import { deadLetterKey, parseMessageId } from '../../../model/entity/message.js'
+import { deadLetterKey, parseMessageId } from '../../../model/entity/messages/message.js'
 import { type DeadLetterMessage, keys, parseIdIndexKey, shardNumber } from '../../../model/entity/rows.js'
 import { type StoredEntityType, shardsOf } from './lists.js'
 

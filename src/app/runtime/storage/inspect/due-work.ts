@@ -1,6 +1,6 @@
 /** Counts the work that an app's hosts would take up, so that an operator can see it before resuming a paused app. */
 import type { Holdfast } from '../../../../client/types.js'
-import { PendingWork } from '../../../model/entity/pending-work.js'
+import { PendingWork } from '../../../model/entity/pending/pending-work.js'
 import { keys, parseTimerKey } from '../../../model/entity/rows.js'
 import { readEntity } from '../../base/log.js'
 import { readConsumer } from './consumers.js'

@@ -6,6 +6,7 @@
  * (`size`). Each such entity has one row with its failures, and each shard's record counts them by kind.
  */
 import type { Holdfast } from '../../../../client/types.js'
+import { EXPIRY_TIMER } from '../../../model/entity/pending/timers.js'
 import {
   type EntityFailure,
   type EntityKey,
@@ -14,7 +15,6 @@ import {
   parseIdIndexKey,
   shardNumber,
 } from '../../../model/entity/rows.js'
-import { EXPIRY_TIMER } from '../../../model/entity/timers.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 const SIZE_ADVICE =

@@ -11,7 +11,7 @@
 
 import type { Holdfast } from '../../../../client/types.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import type { GraphNode, Journal, JournalOutcome, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
 import { requireFunction } from '../../../model/workflow/commands/restart.js'
 import { planRestart, type RestartPlan } from '../../../model/workflow/commands/restart-plan.js'
@@ -28,8 +28,8 @@ import {
   type Withdrawal,
 } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
-import { nodesOf, type RunState } from '../../../model/workflow/state/run.js'
+import { allSteps, type RunState } from '../../../model/workflow/state/run.js'
+import { MAIN_STEP } from '../../../model/workflow/state/step.js'
 import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 
@@ -96,11 +96,11 @@ export async function withDeliveredSteps(
   run: RunState,
   graph: RunGraph,
 ): Promise<RunGraph> {
-  const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
+  const steps = new Map<number, GraphNode>(allSteps(run).map(({ number }, index) => [number, graph.nodes[index]!]))
   // A signal that a new handler has taken from the inbox has no number, and follows the outcome of its turn.
   const taken: [number, GraphNode][] = []
   for (const { at, outcome, shown, signals = [] } of await readLastTurns(db, key, run)) {
-    for (const signal of signals) taken.push([outcome?.node ?? FUNCTION_NODE, takenSignalOf(signal, at)])
+    for (const signal of signals) taken.push([outcome?.node ?? MAIN_STEP, takenSignalOf(signal, at)])
     if (outcome === undefined) continue
     const inState = run.nodes[outcome.node]
     // The turn describes the step if the state no longer has it, or only points to the turn with `outcomeEntry`.
@@ -108,15 +108,15 @@ export async function withDeliveredSteps(
     // delivered.
     const isInJournal = inState === undefined || inState.outcomeEntry !== undefined
     if (!isInJournal && inState.delivery !== 'delivered') continue
-    const node = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
-    steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
+    const step = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
+    steps.set(outcome.node, outcome.value === undefined ? step : { ...step, value: outcome.value })
   }
-  const nodes = [...steps, ...taken.slice(-SHOWN_MAX.steps)].sort(([a], [b]) => a - b).map(([, node]) => node)
+  const nodes = [...steps, ...taken.slice(-SHOWN_MAX.steps)].sort(([a], [b]) => a - b).map(([, step]) => step)
   // Old steps may have been left out, so drop the edges that come from them.
   const names = new Set(nodes.map(({ name }) => name))
   return {
     ...graph,
-    nodes: nodes.map((node) => ({ ...node, inputs: node.inputs.filter(({ from }) => names.has(from)) })),
+    nodes: nodes.map((step) => ({ ...step, inputs: step.inputs.filter(({ from }) => names.has(from)) })),
   }
 }
 
@@ -168,6 +168,6 @@ export function journalIdOf(key: EntityKey, run: RunState): JournalId {
 /** Removes the fields that only the runtime uses. */
 function publicTurnOf({ shown: _shown, hasOutput: _hasOutput, outcome, ...turn }: StoredTurn): JournalTurn {
   if (outcome === undefined) return turn
-  const { node: _node, ...delivered } = outcome
+  const { node: _step, ...delivered } = outcome
   return { ...turn, outcome: delivered }
 }

@@ -12,9 +12,9 @@ import { limiterDefinition } from '../../../model/limit/limiter.js'
 import {
   LIMITER,
   type LimitSettings,
-  type Position,
   parseLimiterId,
   parsePermitName,
+  type QueuePosition,
 } from '../../../model/limit/protocol.js'
 import type { Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
@@ -82,7 +82,7 @@ async function statusOf(
 export async function* overflowOf(
   db: Holdfast,
   { shard, id }: EntityKey,
-  { from, count = Number.POSITIVE_INFINITY }: { from: Position; count?: number },
+  { from, count = Number.POSITIVE_INFINITY }: { from: QueuePosition; count?: number },
 ): AsyncGenerator<Waiter> {
   const start = keys.index(shard, 'waiters', id, ...from)
   const end = keys.index(shard, 'waiters', id, Number.MAX_SAFE_INTEGER)

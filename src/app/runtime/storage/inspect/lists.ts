@@ -7,7 +7,6 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { parseAppKey } from '../../../../common/base/app-keys.js'
 import { isName } from '../../../model/entity/definition.js'
-import { hostLabel } from '../../../model/entity/host-name.js'
 import {
   type EntityTypeRow,
   type HostRow,
@@ -19,6 +18,7 @@ import {
   type ShardRecord,
   shardNumber,
 } from '../../../model/entity/rows.js'
+import { hostLabel } from '../../../model/entity/shard/host-name.js'
 import { LIMITER } from '../../../model/limit/protocol.js'
 import { SCHEDULER } from '../../../model/schedule/scheduler.js'
 import { readAppRegistry } from '../../routing/directory.js'

@@ -1,7 +1,7 @@
 /** Reads the outboxes of entities directly from the store, so no host is needed. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { WaitingMessage } from '../../../model/app-types.js'
-import { PendingWork } from '../../../model/entity/pending-work.js'
+import { PendingWork } from '../../../model/entity/pending/pending-work.js'
 import { type EntityKey, keys, parseTimerKey, type RowKey, shardNumber } from '../../../model/entity/rows.js'
 import { readEntity } from '../../base/log.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'

@@ -10,8 +10,8 @@ import type { Reader } from '../../../../client/transactions/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import type { GraphNode, RunGraph } from '../../../model/workflow/api/types.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/rows/journal.js'
-import { FUNCTION_NODE } from '../../../model/workflow/state/node.js'
-import { nodeAt, nodesOf, type RunState } from '../../../model/workflow/state/run.js'
+import { allSteps, type RunState, stepAt } from '../../../model/workflow/state/run.js'
+import { MAIN_STEP } from '../../../model/workflow/state/step.js'
 import { readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { journalIdOf, shownStepOf } from './functions.js'
 
@@ -25,7 +25,7 @@ export interface StepPage {
   readonly total: number
 }
 
-/** `graph` must have been built from `run` without the journal, so that its nodes are in the order of `nodesOf(run)`. */
+/** `graph` must have been built from `run` without the journal, so that its nodes are in the order of `allSteps(run)`. */
 export interface LoadedRun {
   readonly key: EntityKey
   readonly run: RunState
@@ -50,9 +50,9 @@ export async function openStepList(db: Reader, { key, run, graph }: LoadedRun): 
   const journal = journalIdOf(key, run)
   // The whole journal is needed, because any later entry can withdraw a turn.
   const turns = turnsByStep(run, await readStoredEntries(db, journal, { from: 0, to: run.function!.entries }))
-  const inState = new Map(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
-  // This node stands for the function itself, and is not one of its steps.
-  inState.delete(FUNCTION_NODE)
+  const inState = new Map(allSteps(run).map(({ number }, index) => [number, graph.nodes[index]!]))
+  // The main step stands for the function itself, and is not listed.
+  inState.delete(MAIN_STEP)
   const numbers = [...new Set([...turns.keys(), ...inState.keys()])].sort((a, b) => a - b)
 
   const read: StepList['read'] = async ({ from, to }) => {
@@ -63,7 +63,7 @@ export async function openStepList(db: Reader, { key, run, graph }: LoadedRun): 
     for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
       const { node: number, step: name, value } = outcome!
       // The state's description of a step is preferred, unless the step only points to its turn in the journal.
-      const isDescribedByState = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
+      const isDescribedByState = inState.has(number) && stepAt(run, number).outcomeEntry === undefined
       const step = isDescribedByState ? inState.get(number)! : shownStepOf(name, shown!)
       steps.set(number, value === undefined ? step : { ...step, value })
     }
@@ -76,7 +76,7 @@ export async function openStepList(db: Reader, { key, run, graph }: LoadedRun): 
 function turnsByStep(run: RunState, entries: readonly JournalEntry[]): Map<number, StoredTurn> {
   const turns = new Map<number, StoredTurn>()
   for (const [, turn] of validTurns(entries)) if (turn.outcome !== undefined) turns.set(turn.outcome.node, turn)
-  for (const { number, outcomeEntry } of nodesOf(run))
+  for (const { number, outcomeEntry } of allSteps(run))
     if (outcomeEntry !== undefined) turns.set(number, entries[outcomeEntry] as StoredTurn)
   return turns
 }

@@ -8,14 +8,14 @@
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
-import { isEqualValue } from '../../../model/entity/equality.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
+import { isEqualValue } from '../../../model/entity/values/equality.js'
 import { genericWorkflow } from '../../../model/workflow/definitions/definition.js'
 import { isLargeValue, parseValueKey, type ValueKey } from '../../../model/workflow/rows/large-values.js'
 import { RunFormatError } from '../../../model/workflow/rows/run-format.js'
-import { nodesOf, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { allSteps, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
 import { isSettled } from '../../../model/workflow/state/status.js'
 import { readTail } from '../../base/log.js'
 import type { ValueStorage } from './storage.js'
@@ -89,8 +89,8 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
  * input. A round also counts as current while children that it has left behind are open.
  */
 function hasDropped(run: RunState, round: number): boolean {
-  const openRounds = nodesOf(run).flatMap((node) =>
-    node.leftBehind && !isSettled(node) ? [node.leftBehind.round] : [],
+  const openRounds = allSteps(run).flatMap((step) =>
+    step.leftBehind && !isSettled(step) ? [step.leftBehind.round] : [],
   )
   if (openRounds.includes(round) || openRounds.includes(round + 1)) return false
   return round < (run.function?.round ?? 0) - 1

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { NonRetryableError } from '../../../model/workflow/api/task.js'
 import { type EncodedResult, encodedResultOf } from '../../../model/workflow/effects/results.js'
 import {
@@ -21,9 +21,9 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
-import type { SizedValue } from '../../../model/workflow/state/node.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
-import type { Job } from '../../base/messages.js'
+import type { SizedValue } from '../../../model/workflow/state/step.js'
+import type { JobSpec } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'
 import { ByteBudget } from './byte-budget.js'
@@ -49,7 +49,7 @@ const NESTING_BYTES = 16
 /** The number of arrays in which `encodeNested` wraps a value. This proves that a row can hold it at that depth. */
 const NESTING_LEVELS = 6
 
-export function valueScopeOf({ type, id, jobId, round = 0, parentScope }: Job): ValueKey {
+export function valueScopeOf({ type, id, jobId, round = 0, parentScope }: JobSpec): ValueKey {
   return scopeOf(`${type}/${id}`, { startedAt: jobId.startedAt, parentScope, function: { round } })
 }
 

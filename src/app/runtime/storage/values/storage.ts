@@ -11,7 +11,7 @@ import type { Bucket } from '../../../../client/buckets/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { keys, type RowKey } from '../../../model/entity/rows.js'
-import { decode } from '../../../model/entity/values.js'
+import { decode } from '../../../model/entity/values/values.js'
 import { CHILDREN_MAX } from '../../../model/workflow/graphs/graph.js'
 import {
   COLLECTED_BYTES_MAX,

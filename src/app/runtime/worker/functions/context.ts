@@ -1,9 +1,9 @@
 /**
  * Builds the `ctx` of a workflow function. Each method validates its arguments, and adds a step to the function's
- * `Execution` (the `target`). A step is described by a `NodeSpec`, the same type that describes the steps of a graph.
+ * `Execution` (the `target`). A step is described by a `StepSpec`, the same type that describes the steps of a graph.
  *
  * Misuse of `ctx` does not throw, because the function could catch the error and go on. Each method runs inside
- * `target.guard`, which records the error as a *fault* that stops the execution, and returns undefined. The method then
+ * `target.guard`, which records the error as a fault that stops the execution, and returns undefined. The method then
  * returns a stand-in, usually a promise that never settles. Each `??` after a guard supplies such a stand-in.
  */
 
@@ -21,7 +21,7 @@ import type { LeveledLogger } from '../../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
-import { escapedName } from '../../../model/entity/escaped-name.js'
+import { escapedName } from '../../../model/entity/values/escaped-name.js'
 import type { CompensationOptions } from '../../../model/workflow/api/builder-types.js'
 import type {
   StepOptions,
@@ -36,8 +36,8 @@ import {
   taskDefinitionOf,
 } from '../../../model/workflow/api/task.js'
 import type { RunOptions } from '../../../model/workflow/api/types.js'
-import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
-import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { type AddStep, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
+import { CHILDREN_MAX, invalid, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import type { Conditions } from './conditions.js'
 import type { Callbacks, HandlerSpec, Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'
@@ -115,7 +115,7 @@ export interface ContextTarget extends StepTarget {
 }
 
 export function createContext(target: ContextTarget): WorkflowContext {
-  const add = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => target.addStep(spec, inputs)
+  const add = (spec: Omit<StepSpec, 'inputs'>, ...inputs: unknown[]) => target.addStep(spec, inputs)
   const builder = stepBuilder(add, 'ctx')
   /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
   const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
@@ -323,7 +323,7 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
     throw invalid('the step has already started, and a cancellation could miss it; call compensate before any await')
   let isDefining = true
   let count = 0
-  const add: AddNode = (spec, ...inputs) => {
+  const add: AddStep = (spec, ...inputs) => {
     if (!isDefining) throw invalid('undo was used after its callback had returned')
     if (spec.type === 'task' && spec.onUnknown !== undefined)
       throw invalid("onUnknown does not apply to a task; check its last argument, the step's outcome")

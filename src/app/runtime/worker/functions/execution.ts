@@ -10,9 +10,9 @@
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import type { Handler } from '../../../model/entity/definition.js'
-import { messageOf } from '../../../model/entity/outcome.js'
-import { validate } from '../../../model/entity/schema.js'
+import { validate } from '../../../model/entity/values/schema.js'
 import type { InputMigrations } from '../../../model/workflow/api/input-migrations.js'
 import { expectDeclared, type RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/api/task.js'
@@ -23,7 +23,7 @@ import { CancelledError } from '../../../model/workflow/errors/cancelled-error.j
 import { describeFailure, toStepError } from '../../../model/workflow/errors/failure.js'
 import { rejectionOf } from '../../../model/workflow/errors/step-failed-error.js'
 import { copyIntoRun } from '../../../model/workflow/graphs/builder.js'
-import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graphs/graph.js'
+import { invalid, isAction, type StepSpec, stepNames } from '../../../model/workflow/graphs/graph.js'
 import type { InboxSignal } from '../../../model/workflow/jobs/function-protocol.js'
 import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
 import { REFUSALS_MAX } from '../../../model/workflow/reducers/advance-function.js'
@@ -38,9 +38,9 @@ import {
   exceedsLimit,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
-import { takesSignals } from '../../../model/workflow/state/node-groups.js'
 import type { Ending } from '../../../model/workflow/state/run.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
+import { takesSignals } from '../../../model/workflow/state/step-groups.js'
 import { hashOf } from '../../../model/workflow/state/value-hash.js'
 import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
@@ -52,7 +52,7 @@ import {
   Handlers,
   isCancellation,
   isProgrammingError,
-  type Message,
+  type ReceivedSignal,
 } from './handlers.js'
 import { Listeners } from './listeners.js'
 import { afterMicrotasks } from './microtasks.js'
@@ -69,8 +69,8 @@ import { StepPromise } from './step-promise.js'
 import type { AskedStep, StepBody } from './step-target.js'
 import { TurnRandom } from './turn-random.js'
 
-/** What a node takes in the run's state, apart from its name and spec. */
-const NODE_BYTES = 200
+/** What a step takes in the run's state, apart from its name and spec. */
+const STEP_BYTES = 200
 /**
  * The run keeps the result of an inline step that has a compensation. A larger result is stored outside the run. With
  * this limit, the results of all inline steps that can run at once fit into the run's state.
@@ -253,7 +253,7 @@ export class Execution implements ContextTarget {
 
   /** A function that has ended still takes turns while it unwinds or cleans up. */
   get takesTurns(): boolean {
-    return this.isUnwinding || this.#isLive
+    return this.isUnwinding || this.#isCodeRunning
   }
 
   get isListening(): boolean {
@@ -333,7 +333,7 @@ export class Execution implements ContextTarget {
    * Adds a step to the current turn. A compensation (`partial.compensates` is set) is only declared here: the function
    * never gets its outcome, so it does not become an open step.
    */
-  addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep {
+  addStep(partial: Omit<StepSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
@@ -341,7 +341,7 @@ export class Execution implements ContextTarget {
       throw invalid('this signal has a handler; remove that, or use ctx.condition')
     // The first value is the receiver's id. The command's arguments follow.
     if (partial.type === 'command') expectCommandFits(values.slice(1))
-    const baseName = nodeNames([{ inputs: [], ...partial }])[0]!
+    const baseName = stepNames([{ inputs: [], ...partial }])[0]!
     const name = this.#uniqueName(baseName)
     const compensated = partial.compensates === undefined ? undefined : this.#actions.steps[partial.compensates]!.name
     if (compensated !== undefined) this.#keepResultSmall(compensated)
@@ -350,7 +350,7 @@ export class Execution implements ContextTarget {
     const scope = this.scopes.current
     if (compensated !== undefined) this.scopes.addCompensated(compensated, this.#open.get(compensated)?.scope ?? scope)
     const items = partial.type === 'map' ? values[0] : undefined
-    const spec: NodeSpec = {
+    const spec: StepSpec = {
       inputs: held.map((value) => ({ value })),
       ...partial,
       ...(scope.isNonCancellable && { isNonCancellable: true }),
@@ -420,7 +420,7 @@ export class Execution implements ContextTarget {
     return !isProgrammingError(error) || this.#stepErrors.has(error)
   }
 
-  onHandlerError(error: unknown, { name, update }: Message): void {
+  onHandlerError(error: unknown, { name, update }: ReceivedSignal): void {
     if (update !== undefined && this.#turn !== null)
       this.fault ??= { type: 'threw', error, advice: `to refuse the update ${name}, throw RejectedError instead` }
     else if (this.#queued?.isDelivering && error instanceof ReferenceError)
@@ -480,7 +480,7 @@ export class Execution implements ContextTarget {
   }
 
   /** A map whose items are not counted still gives each its own key, which then depends on the order of the maps. */
-  #countItems(workflow: string, items: readonly unknown[]): Pick<NodeSpec, 'earlierOccurrences'> {
+  #countItems(workflow: string, items: readonly unknown[]): Pick<StepSpec, 'earlierOccurrences'> {
     if (this.causes.canCountItems) return { earlierOccurrences: this.causes.countItems(workflow, items) }
     const problem = `the function has mapped ${COUNTED_ITEMS_MAX} items, so further ones may get other idempotency keys after a restore`
     this.#keyWarning ??= {
@@ -501,7 +501,7 @@ export class Execution implements ContextTarget {
    * A step is identified by its arguments or its `subject`. An inline step has no arguments, so without a `subject` it
    * is identified by all that the function has received so far.
    */
-  #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
+  #causeOf(spec: StepSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
     if (spec.type === 'step' && step.subject === undefined) return this.causes.fromHistory(step.name)
     const undone = spec.compensates === undefined ? undefined : this.#actions.steps[spec.compensates]?.cause
     const subject = step.subject && withoutGeneratedId(step.subject, this.runId)
@@ -527,7 +527,7 @@ export class Execution implements ContextTarget {
     return new Promise((resolve) => {
       // Waking a condition lets more code run, so the turn ends only when the function is idle and no condition holds.
       const onIdle = () => {
-        if (this.fault === null && this.#isLive && this.conditions.maybeWakeOne()) return afterMicrotasks(onIdle)
+        if (this.fault === null && this.#isCodeRunning && this.conditions.maybeWakeOne()) return afterMicrotasks(onIdle)
         this.#endTurn(turn)
         resolve(turn)
       }
@@ -536,7 +536,7 @@ export class Execution implements ContextTarget {
   }
 
   #endTurn(turn: TurnActions): void {
-    if (this.#isLive) this.conditions.addSteps()
+    if (this.#isCodeRunning) this.conditions.addSteps()
     this.#watcher?.endTurn()
     this.#closeInbox(turn)
     if (this.#recorded === null) this.#updateListeners()
@@ -616,11 +616,8 @@ export class Execution implements ContextTarget {
     })
   }
 
-  /**
-   * Whether the function's code goes on. (This has nothing to do with live turns.) Unlike `takesTurns`, this is the
-   * same in a replay.
-   */
-  get #isLive(): boolean {
+  /** Whether the function's code goes on. Unlike `takesTurns`, this is the same in a replay. */
+  get #isCodeRunning(): boolean {
     return this.ending === null || this.ending.type === 'failed' || this.#hasBegunUnwinding || this.#hasCleanup
   }
 
@@ -757,7 +754,7 @@ export class Execution implements ContextTarget {
   }
 
   /** Returns the value that the function gets when it awaits a step. */
-  #resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
+  #resolutionOf({ type, ms }: StepSpec, outcome: DeliveredOutcome): unknown {
     const { step, bytes } = outcome
     const hasTimedOut = type === 'condition' || (type === 'signal' && bytes === 0)
     if (hasTimedOut && ms === undefined) return this.#diverge(missingTimeout(step))
@@ -904,8 +901,8 @@ function toInboxSignal({ step, value, bytes }: JournalOutcome): InboxSignal {
   return { name, address: addressKey({ name }), value, bytes }
 }
 
-function bytesOf(name: string, spec: NodeSpec): number {
-  return NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
+function bytesOf(name: string, spec: StepSpec): number {
+  return STEP_BYTES + sizeOf('the step', [name, spec]) + name.length
 }
 
 /** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */

@@ -2,14 +2,13 @@
  * The job with which a worker runs a workflow function.
  *
  * The worker reports the function's turns to the host that owns the run, which commits them as entries of the run's
- * journal. A *fault* is an error that stops the function without failing its run: a misuse of `ctx`, a replay that
- * differs from the journal, or an unexpected exception.
+ * journal.
  *
  * Between jobs the function's execution is cached, which saves replaying the journal. A job takes one of the worker's
  * slots. The worker is *draining* while it stops, or while the app is paused.
  */
-import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
-import { decode, encode } from '../../../model/entity/values.js'
+import { messageOf, RejectedError } from '../../../model/entity/calls/outcome.js'
+import { decode, encode } from '../../../model/entity/values/values.js'
 import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/api/task.js'
 import { describeFailure } from '../../../model/workflow/errors/failure.js'
 import { StepFailedError } from '../../../model/workflow/errors/step-failed-error.js'
@@ -22,11 +21,11 @@ import type {
   TurnReport,
 } from '../../../model/workflow/jobs/function-protocol.js'
 import { logFieldsOf } from '../../base/log-fields.js'
-import type { HostReply, Job, Respond } from '../../base/messages.js'
+import type { HostReply, JobSpec, Respond } from '../../base/messages.js'
 import { isMissingRow } from '../../storage/journal-reader.js'
 import { valueScopeOf } from '../../storage/values/run-values.js'
 import type { PendingValue } from '../../storage/values/storage.js'
-import type { WorkerJob } from '../execution.js'
+import type { WorkerJob } from '../task-job.js'
 import { type Fault, faultError } from './execution.js'
 import type { ExecutionCache } from './execution-cache.js'
 import { type InlineResult, InlineSteps, type InlineStepsHost, RESULTS_BYTES_TARGET } from './inline-steps.js'
@@ -63,7 +62,7 @@ export interface FunctionHost extends InlineStepsHost {
  * step is delivered at once and reported together with its turn, so a sequence of steps costs one commit each.
  */
 export class FunctionJob implements WorkerJob {
-  readonly job: Job
+  readonly spec: JobSpec
   readonly serial: number
   readonly waitingOwners = new Map<object, Respond>()
   readonly progress = undefined
@@ -97,16 +96,16 @@ export class FunctionJob implements WorkerJob {
   #isWoken = false
   #onWake = () => {}
 
-  constructor(host: FunctionHost, task: TaskDefinition, job: Job, serial: number) {
-    this.job = job
+  constructor(host: FunctionHost, task: TaskDefinition, spec: JobSpec, serial: number) {
+    this.spec = spec
     this.serial = serial
     this.#host = host
     this.#task = task
-    this.#start = decode(job.args)
+    this.#start = decode(spec.args)
     const { ready, listeners, inbox, isUnwinding } = this.#start
     this.#work = { ready, listeners, inbox, attempts: [], isUnwinding, isStopping: false }
-    this.#steps = new InlineSteps(host, job, () => this.#onWake())
-    this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
+    this.#steps = new InlineSteps(host, spec, () => this.#onWake())
+    this.#cacheKey = `${spec.type}/${spec.id}/${spec.jobId.startedAt}.${this.#start.round}`
   }
 
   async run(): Promise<void> {
@@ -116,7 +115,7 @@ export class FunctionJob implements WorkerJob {
     while (!this.isStopped) {
       this.#updateSteps()
       if (this.#mustWait()) await new Promise<void>((resolve) => (this.#onWake = resolve))
-      await this.#host.ports.scheduler.backgroundTurn('turns', this.job.type)
+      await this.#host.ports.scheduler.backgroundTurn('turns', this.spec.type)
       // Step bodies share the microtask queue with the function, so they must be idle before a turn begins.
       if (this.#steps.isRunning) await microtasksDrained()
       if (!this.isStopped) await this.#cycle()
@@ -180,10 +179,10 @@ export class FunctionJob implements WorkerJob {
     const { entries } = this.#start
     this.#function = execution
     this.#function.attach({
-      watchdogJob: { name: this.job.name, host: this.#host.name, maxAttempts: BLOCKED_ATTEMPTS_MAX },
+      watchdogJob: { name: this.spec.name, host: this.#host.name, maxAttempts: BLOCKED_ATTEMPTS_MAX },
       isWanted: () => !this.isStopped,
       onFault: () => this.wake(),
-      load: (reference) => this.#host.values.loadDecoded(reference, valueScopeOf(this.job), () => !this.isStopped),
+      load: (reference) => this.#host.values.loadDecoded(reference, valueScopeOf(this.spec), () => !this.isStopped),
       store: (values) => this.#store(values),
     })
     if (this.#isCancelled || this.isStopped) return
@@ -199,7 +198,7 @@ export class FunctionJob implements WorkerJob {
   }
 
   #newExecution(): JournaledExecution {
-    return newExecutionFor(this.#host, this.#task, this.job, this.#start)
+    return newExecutionFor(this.#host, this.#task, this.spec, this.#start)
   }
 
   /** Stores the large values of a turn outside the run, before the turn is reported. */
@@ -225,7 +224,7 @@ export class FunctionJob implements WorkerJob {
   #shouldYield(): boolean {
     if (this.#host.isDraining) return true
     const elapsedMs = this.#host.ports.clock.monotonicMs() - this.#startedMs
-    return elapsedMs > SLOT_SHARE_MS && this.#host.hasWaitingJobs(this.job.task)
+    return elapsedMs > SLOT_SHARE_MS && this.#host.hasWaitingJobs(this.spec.task)
   }
 
   /** Whether there is nothing to do or report until a running inline step ends, or the run wakes this job. */
@@ -300,7 +299,7 @@ export class FunctionJob implements WorkerJob {
     // The failure of a step has been logged already.
     if (this.#fault.uncaughtStep !== undefined) return
     this.#hasLoggedFault = true
-    const { type, id } = this.job
+    const { type, id } = this.spec
     const message = `the function of ${type}/${id} has failed, and waits for its running steps to end`
     this.#function.logError(`${message}: ${messageOf(this.#fault.error)}`, {})
   }
@@ -308,7 +307,7 @@ export class FunctionJob implements WorkerJob {
   async #faultReport(): Promise<FaultReport> {
     const { type, error, uncaughtStep } = this.#fault!
     const { random, checksReplay, metrics, clock } = this.#host.ports
-    const { attempt, task, type: workflow, id } = this.job
+    const { attempt, task, type: workflow, id } = this.spec
     // If the function has thrown a step's failure, find out whether retrying that step could get the run going again.
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
@@ -337,16 +336,16 @@ export class FunctionJob implements WorkerJob {
   async #sendReport(content: Pick<FunctionReport, 'entries' | 'results' | 'turns' | 'state' | 'fault'>): Promise<void> {
     if (this.isStopped) return this.#steps.resend(content.results)
     this.#sequence++
-    const { job, serial } = this
+    const { spec, serial } = this
     const args = encode({
-      jobId: job.jobId,
+      jobId: spec.jobId,
       host: this.#host.name,
       serial,
       claimId: this.#start.claimId,
       sequence: this.#sequence,
       ...content,
     } satisfies FunctionReport)
-    const response = await new Promise<HostReply>((resolve) => this.#host.sendReport(job, args, resolve))
+    const response = await new Promise<HostReply>((resolve) => this.#host.sendReport(spec, args, resolve))
     const [encoded] = response.type === 'outcomes' ? response.outcomes : []
     const reply = encoded && decode<FunctionReply>(encoded)
     const areTurnsAccepted = reply?.entries === content.entries + content.turns.length
@@ -387,11 +386,11 @@ export class FunctionJob implements WorkerJob {
 export function newExecutionFor(
   host: FunctionHost,
   task: TaskDefinition,
-  job: Job,
+  spec: JobSpec,
   start: FunctionStart,
 ): JournaledExecution {
   const { ports, app } = host
-  const { type, id, shard, jobId } = job
+  const { type, id, shard, jobId } = spec
   const { input, inputVersion, round, failsOnUncaught } = start
   const call = {
     handler: task.handler,
@@ -405,10 +404,10 @@ export function newExecutionFor(
     schemas: task.runSchemas,
     isContinued: round > 0,
     checksDeterminism: ports.checksReplay,
-    valueScope: valueScopeOf(job),
+    valueScope: valueScopeOf(spec),
   }
   const journal = { run: { shard: { app, type, number: shard }, id }, startedAt: jobId.startedAt, round }
-  return new JournaledExecution(ports, call, journal, logFieldsOf(job))
+  return new JournaledExecution(ports, call, journal, logFieldsOf(spec))
 }
 
 /** Adds the fault's advice, or a hint if the error may have been meant to fail the run. */

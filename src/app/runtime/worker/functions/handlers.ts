@@ -1,13 +1,13 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
+import { messageOf, type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/calls/outcome.js'
 import type { Handler } from '../../../model/entity/definition.js'
-import { messageOf, type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
-import { validate } from '../../../model/entity/schema.js'
-import { expectSynchronous } from '../../../model/entity/values.js'
+import { validate } from '../../../model/entity/values/schema.js'
+import { expectSynchronous } from '../../../model/entity/values/values.js'
 import type { RunSchemas } from '../../../model/workflow/api/run-schemas.js'
 import { CancelledError } from '../../../model/workflow/errors/cancelled-error.js'
 import { describeFailure, toStepError } from '../../../model/workflow/errors/failure.js'
-import { invalid, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { invalid, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
@@ -16,10 +16,10 @@ import type { StepTarget } from './step-target.js'
 
 const ANSWER_BYTES_MAX = 64 * 1024
 
-export type HandlerSpec = Omit<NodeSpec, 'inputs'>
+export type HandlerSpec = Omit<StepSpec, 'inputs'>
 
 /** A signal or an update. `step` is the listener that has received it, and `update` is the id of an update. */
-export interface Message {
+export interface ReceivedSignal {
   readonly name: string
   readonly step: string
   readonly update: string | undefined
@@ -35,7 +35,7 @@ interface HandlersDeps extends Pick<StepTarget, 'guard' | 'scopes'> {
   readonly log: LeveledLogger
   /** Whether an error of an update's handler refuses that update. Any other error is a bug. */
   isRefusal(step: string, error: unknown): boolean
-  onHandlerError(error: unknown, message: Message): void
+  onHandlerError(error: unknown, message: ReceivedSignal): void
   addAnswer(answer: UpdateAnswer): void
   addRejection(step: string): void
 }
@@ -95,12 +95,12 @@ export class Handlers {
     return registration !== undefined && this.#isActive(registration)
   }
 
-  hasHandlerFor(message: Message): boolean {
+  hasHandlerFor(message: ReceivedSignal): boolean {
     return this.#byAddress.has(addressOf(message))
   }
 
   /** Calls the validator of an update, if there is one. Returns whether it has refused the update. */
-  maybeRefuse(message: Message, data: unknown): boolean {
+  maybeRefuse(message: ReceivedSignal, data: unknown): boolean {
     const { validator, context } = this.#byAddress.get(addressOf(message))!
     if (validator === undefined) return false
     this.isValidating = true
@@ -119,12 +119,12 @@ export class Handlers {
   }
 
   /** Answers an update with an error. */
-  refuse({ name, step, update }: Message, error: unknown): void {
+  refuse({ name, step, update }: ReceivedSignal, error: unknown): void {
     this.#target.addRejection(step)
     this.#target.addAnswer({ update: update!, outcome: this.#encodeError(name, error) })
   }
 
-  deliver(message: Message, data: unknown): void {
+  deliver(message: ReceivedSignal, data: unknown): void {
     const registration = this.#byAddress.get(addressOf(message))!
     registration.context.runInAsyncScope(() => void this.#call(registration, message, data))
   }
@@ -133,7 +133,7 @@ export class Handlers {
     return lostBranchOf(scope) === undefined && (scope.isNonCancellable || !this.areCancelled)
   }
 
-  async #call({ handler, spec }: Registration, message: Message, data: unknown): Promise<void> {
+  async #call({ handler, spec }: Registration, message: ReceivedSignal, data: unknown): Promise<void> {
     const target = this.#target
     const { name, step, update } = message
     const guard = (action: () => void) => target.guard(labelOf(spec), action)
@@ -189,7 +189,7 @@ function encodeAnswer(outcome: Outcome): Uint8Array {
   return encodeRunValue('the answer', outcome, ANSWER_BYTES_MAX)
 }
 
-function addressOf({ name, update }: Message): string {
+function addressOf({ name, update }: ReceivedSignal): string {
   return addressKey({ name, isUpdate: update !== undefined })
 }
 

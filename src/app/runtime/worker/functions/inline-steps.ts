@@ -2,13 +2,13 @@
  * The bodies of inline steps are closures of a workflow function, so they run here, on the worker that has the
  * function's job. The run lists the attempts that it wants in each reply to that job.
  */
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import { decodeResult, type EncodedResult } from '../../../model/workflow/effects/results.js'
 import type { InlineAttempt, ReadyOutcome } from '../../../model/workflow/jobs/function-protocol.js'
 import { isNotice, type JobOutcome } from '../../../model/workflow/jobs/jobs.js'
-import type { Job, Respond } from '../../base/messages.js'
-import { type ExecutionHost, JobExecution, jobReportOf, type WorkerJob } from '../execution.js'
+import type { JobSpec, Respond } from '../../base/messages.js'
+import { type JobHost, jobReportOf, TaskJob, type WorkerJob } from '../task-job.js'
 import { transactionTask } from './transaction-step.js'
 
 /** How many inline steps of one run execute at once. */
@@ -27,36 +27,35 @@ export interface InlineResult {
   readonly key: string
 }
 
-export interface InlineStepsHost extends ExecutionHost {
+export interface InlineStepsHost extends JobHost {
   /** The handlers that are still running although they were given up. The worker stops their timers when it closes. */
   readonly orphans: Set<WorkerJob>
   nextSerial(): number
   /** Sends an encoded report to the current owner of a job's run, retrying until it is committed. */
-  sendReport(job: Job, args: Uint8Array, respond: Respond): void
+  sendReport(spec: JobSpec, args: Uint8Array, respond: Respond): void
 }
 
 /**
- * Runs the *inline steps* of one job of a workflow function: the steps made by `ctx.step` and `ctx.transaction`. Each
- * attempt is a `JobExecution`, as it is for a task, and this class stands in for its worker. Two kinds of report are
- * sent separately, again as for a task: notices, such as progress, and a late result that comes after the attempt was
- * given up.
+ * Runs the inline steps of one job of a workflow function. Each attempt is a `TaskJob`, as it is for a task, and this
+ * class stands in for its worker. Two kinds of report are sent separately, again as for a task: notices, such as
+ * progress, and a late result that comes after the attempt was given up.
  */
-export class InlineSteps implements ExecutionHost {
-  readonly ports: ExecutionHost['ports']
+export class InlineSteps implements JobHost {
+  readonly ports: JobHost['ports']
   readonly app: string
-  readonly client: ExecutionHost['client']
+  readonly client: JobHost['client']
   readonly name: string
-  readonly outputChannel: ExecutionHost['outputChannel']
-  readonly values: ExecutionHost['values']
+  readonly outputChannel: JobHost['outputChannel']
+  readonly values: JobHost['values']
   readonly runsInlineSteps = true
   readonly #worker: InlineStepsHost
-  readonly #job: Job
+  readonly #job: JobSpec
   readonly #onResult: () => void
-  readonly #running = new Map<string, JobExecution>()
+  readonly #running = new Map<string, TaskJob>()
   /** The results that have not been sent, oldest first. */
   readonly #results: InlineResult[] = []
 
-  constructor(worker: InlineStepsHost, job: Job, onResult: () => void) {
+  constructor(worker: InlineStepsHost, spec: JobSpec, onResult: () => void) {
     this.ports = worker.ports
     this.app = worker.app
     this.client = worker.client
@@ -64,7 +63,7 @@ export class InlineSteps implements ExecutionHost {
     this.outputChannel = worker.outputChannel
     this.values = worker.values
     this.#worker = worker
-    this.#job = job
+    this.#job = spec
     this.#onResult = onResult
   }
 
@@ -84,10 +83,10 @@ export class InlineSteps implements ExecutionHost {
     if (!this.isRunning) return
     for (const attempt of attempts) if (attempt.isCancelled) this.#running.get(keyOf(attempt))?.cancel()
     const wanted = new Set(attempts.map(keyOf))
-    for (const [key, execution] of this.#running) {
+    for (const [key, job] of this.#running) {
       if (wanted.has(key)) continue
       this.#running.delete(key)
-      this.#giveUp(execution, 'the result of this step is no longer needed')
+      this.#giveUp(job, 'the result of this step is no longer needed')
     }
   }
 
@@ -109,13 +108,13 @@ export class InlineSteps implements ExecutionHost {
       if (this.#running.size >= RUNNING_MAX) return
       if (this.#running.has(key) || ended.has(key)) continue
       const { name: task, isCancelled, ...own } = attempt
-      const job = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
+      const spec = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
       const body = bodyOf(task)
-      const definition = body.isTransaction ? transactionTask(this, body, job) : body
-      const execution = new JobExecution(this, definition, job, this.#worker.nextSerial())
-      this.#running.set(key, execution)
-      if (isCancelled) execution.cancel()
-      else this.ports.scheduler.background('steps', job.type, { run: () => void execution.run() })
+      const definition = body.isTransaction ? transactionTask(this, body, spec) : body
+      const job = new TaskJob(this, definition, spec, this.#worker.nextSerial())
+      this.#running.set(key, job)
+      if (isCancelled) job.cancel()
+      else this.ports.scheduler.background('steps', spec.type, { run: () => void job.run() })
     }
   }
 
@@ -130,14 +129,14 @@ export class InlineSteps implements ExecutionHost {
   }
 
   cancel(): void {
-    for (const execution of this.#running.values()) execution.cancel()
+    for (const job of this.#running.values()) job.cancel()
   }
 
   /** Gives up all attempts. Results that are at hand are still reported, so that their steps need not run again. */
   abort(reason: string): void {
     const running = [...this.#running.values()]
     this.#running.clear()
-    for (const execution of running) this.#giveUp(execution, reason)
+    for (const job of running) this.#giveUp(job, reason)
     this.resend(this.#results.splice(0).map(({ report }) => report))
   }
 
@@ -146,11 +145,11 @@ export class InlineSteps implements ExecutionHost {
     for (const report of reports) this.#worker.sendReport(this.#job, report, () => {})
   }
 
-  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
-    if (isNotice(outcome) || outcome.type === 'late') return this.#worker.report(execution, outcome, durationMs)
-    const { jobId, task: step } = execution.job
-    const key = keyOf(execution.job)
-    const report = encode(jobReportOf(this.name, execution, outcome, durationMs))
+  report(job: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+    if (isNotice(outcome) || outcome.type === 'late') return this.#worker.report(job, outcome, durationMs)
+    const { jobId, task: step } = job.spec
+    const key = keyOf(job.spec)
+    const report = encode(jobReportOf(this.name, job, outcome, durationMs))
     const success =
       outcome.type === 'completed'
         ? { step, node: jobId.node, ...contentOf(outcome), bytes: outcome.bytes, isEarly: true as const }
@@ -162,13 +161,13 @@ export class InlineSteps implements ExecutionHost {
     this.#onResult()
   }
 
-  onStopped(execution: WorkerJob): void {
-    this.#worker.orphans.delete(execution)
+  onStopped(job: WorkerJob): void {
+    this.#worker.orphans.delete(job)
   }
 
-  #giveUp(execution: JobExecution, reason: string): void {
-    if (!execution.isStopped) this.#worker.orphans.add(execution)
-    execution.abort(reason)
+  #giveUp(job: TaskJob, reason: string): void {
+    if (!job.isStopped) this.#worker.orphans.add(job)
+    job.abort(reason)
   }
 }
 

@@ -6,7 +6,7 @@
  *   report, and the run appends them to the journal.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { messageOf } from '../../../model/entity/outcome.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/api/types.js'
 import type {
   InboxSignal,
@@ -19,7 +19,7 @@ import { journalTurnOf } from '../../../model/workflow/jobs/turns.js'
 import type { PublishedValue, TurnActions } from '../../../model/workflow/reducers/turn-actions.js'
 import { isWithdrawal, type JournalEntry, type JournalId, validTurns } from '../../../model/workflow/rows/journal.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/rows/large-values.js'
-import { takesSignals } from '../../../model/workflow/state/node-groups.js'
+import { takesSignals } from '../../../model/workflow/state/step-groups.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts, HandlerScope, LogFields } from '../../base/ports.js'
@@ -48,8 +48,8 @@ const LARGE_VALUE_DISCOUNT = 16
 const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
 /**
- * An outcome that the function can receive now. Undefined stands for the start of the function. An *early* outcome is
- * the result of an inline step (`ctx.step`), which the run has not recorded yet.
+ * An outcome that the function can receive now. Undefined stands for the start of the function. An early outcome is the
+ * result of an inline step that the run has not recorded yet.
  */
 type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
 

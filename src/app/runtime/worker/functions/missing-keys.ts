@@ -3,8 +3,8 @@
  * (decision 0186). This is a best effort, so its findings are only reported.
  */
 import type { Schema } from '../../../../common/base/schema.js'
-import { isRecord } from '../../../model/entity/equality.js'
-import { validationResultOf } from '../../../model/entity/schema.js'
+import { isRecord } from '../../../model/entity/values/equality.js'
+import { validationResultOf } from '../../../model/entity/values/schema.js'
 import { messageSchemaOf } from '../../../model/workflow/api/run-schemas.js'
 import type { JournalTurn } from '../../../model/workflow/api/types.js'
 import type { StoredValues } from '../../../model/workflow/jobs/function-protocol.js'

@@ -1,7 +1,7 @@
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
-import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import { invalid, isAction, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import { addressOfWait } from '../../../model/workflow/reducers/inbox.js'
-import { takesSignals } from '../../../model/workflow/state/node-groups.js'
+import { takesSignals } from '../../../model/workflow/state/step-groups.js'
 import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/steps/function-steps.js'
 import type { Branch, Scope } from './scopes.js'
 import type { StepPromise } from './step-promise.js'
@@ -15,7 +15,7 @@ const RACE_ADVICE = 'use ctx.race instead of Promise.race, give the wait a timeo
  */
 export interface OpenStep {
   readonly name: string
-  readonly spec: NodeSpec
+  readonly spec: StepSpec
   readonly scope: Scope
   readonly promise: StepPromise
   body: TaskDefinition | undefined
@@ -111,9 +111,8 @@ export class OpenSteps {
   }
 
   /**
-   * Called when the function has returned. Describes a *branch* (a concurrent async call) that still waits for a step,
-   * and so will never continue. `newSteps` are those that the function has asked for since it received its last
-   * outcome.
+   * Called when the function has returned. Describes a concurrent async call that still waits for a step, and so will
+   * never continue. `newSteps` are those that the function has asked for since it received its last outcome.
    *
    * It is certainly a mistake if the branch awaits a new action, as after `items.forEach(async …)`. Other cases may be
    * intended: an older step may belong to the loser of a race, and a timer or a `then` callback may implement a
@@ -147,7 +146,7 @@ export class OpenSteps {
    * case shows: a loop races a new wait against a timer each time. A signal that came between two races would go to the
    * old wait, and never be seen.
    */
-  expectNoWaitFor(spec: Omit<NodeSpec, 'inputs'>): void {
+  expectNoWaitFor(spec: Omit<StepSpec, 'inputs'>): void {
     const address = addressOfWait(spec)
     const earlier = this.#listeners.get(address)
     const lastReceiver = this.#lastReceivers.get(address)

@@ -5,7 +5,7 @@ import {
   scopeOfNextRound,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
-import type { SizedValue } from '../../../model/workflow/state/node.js'
+import type { SizedValue } from '../../../model/workflow/state/step.js'
 import { toRunValue } from '../../storage/values/run-values.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 

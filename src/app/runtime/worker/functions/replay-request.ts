@@ -2,19 +2,19 @@
  * Replays a run at its owner's request, to find out how it stands with this worker's code (decision 0188). Unlike a job,
  * a replay takes no new turn, runs no step and reports nothing, so it can be repeated freely.
  */
-import { messageOf } from '../../../model/entity/outcome.js'
-import { decode } from '../../../model/entity/values.js'
+import { messageOf } from '../../../model/entity/calls/outcome.js'
+import { decode } from '../../../model/entity/values/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import { describeFailure } from '../../../model/workflow/errors/failure.js'
 import type { ReplayStart } from '../../../model/workflow/jobs/function-protocol.js'
 import type { ReplayResult } from '../../../model/workflow/jobs/replay-results.js'
 import { PUBLISHED_MAX } from '../../../model/workflow/jobs/turn-limits.js'
-import type { Job } from '../../base/messages.js'
+import type { JobSpec } from '../../base/messages.js'
 import { valueScopeOf } from '../../storage/values/run-values.js'
 import { type FunctionHost, newExecutionFor } from './function-job.js'
 
 /** The result is meaningless if the worker has begun to drain meanwhile, because that ends its reads. */
-export async function replayForOwner(host: FunctionHost, task: TaskDefinition, job: Job): Promise<ReplayResult> {
+export async function replayForOwner(host: FunctionHost, task: TaskDefinition, job: JobSpec): Promise<ReplayResult> {
   const start = decode<ReplayStart>(job.args)
   const journaled = newExecutionFor(host, task, job, start)
   const isWanted = () => !host.isDraining

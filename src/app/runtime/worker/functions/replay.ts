@@ -4,7 +4,7 @@
  */
 
 import { silentLogger } from '../../../../common/base/ports.js'
-import { isEqualValue } from '../../../model/entity/equality.js'
+import { isEqualValue } from '../../../model/entity/values/equality.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { Journal, JournalTurn } from '../../../model/workflow/api/types.js'
 import type { StoredValues } from '../../../model/workflow/jobs/function-protocol.js'
@@ -29,10 +29,14 @@ const VERIFICATION_MAX = { replays: 16, turns: 256 }
 const OUTDATED_REFUSALS_MAX = { replays: 32, turns: 100_000 }
 
 /** Lets the event loop run. */
-export type Pause = () => Promise<void>
+export type YieldToEventLoop = () => Promise<void>
 
 /** Replays turns until one of them has a fault. */
-export async function replayTurns(execution: Execution, turns: readonly JournalTurn[], pause: Pause): Promise<void> {
+export async function replayTurns(
+  execution: Execution,
+  turns: readonly JournalTurn[],
+  pause: YieldToEventLoop,
+): Promise<void> {
   for (const [index, turn] of turns.entries()) {
     if (execution.fault !== null) return
     // Large values are loaded one at a time, so that a replay holds only what the function keeps.
@@ -48,7 +52,11 @@ export async function replayTurns(execution: Execution, turns: readonly JournalT
  * A change may have been deployed without `ctx.patched`, and guarded only after the first runs had diverged. The runs
  * that took the new path in between have no mark for it. So if a replay diverges, it is tried with such patches applied.
  */
-export async function replay(call: FunctionCall, turns: readonly JournalTurn[], pause: Pause): Promise<Execution> {
+export async function replay(
+  call: FunctionCall,
+  turns: readonly JournalTurn[],
+  pause: YieldToEventLoop,
+): Promise<Execution> {
   const execution = await replaySkippingRefusals(call, { turns, unmarkedPatches: [] }, pause)
   if (!mayReplayOtherwise(execution)) return execution
   const { old } = execution.patches
@@ -66,7 +74,7 @@ export async function replay(call: FunctionCall, turns: readonly JournalTurn[], 
 export async function findSuspicions(
   call: FunctionCall,
   replayed: { execution: Execution; turns: readonly JournalTurn[]; stored: StoredValues },
-  pause: Pause,
+  pause: YieldToEventLoop,
 ): Promise<string[]> {
   if (replayed.execution.ending !== null) return []
   const missingKey = findMissingKey(call, replayed.turns, replayed.stored)
@@ -81,7 +89,7 @@ export async function findSuspicions(
 async function findHiddenHandlers(
   call: FunctionCall,
   { execution, turns }: { execution: Execution; turns: readonly JournalTurn[] },
-  pause: Pause,
+  pause: YieldToEventLoop,
 ): Promise<string[]> {
   const steps = turns.flatMap((turn) => turn.steps).filter(({ type }) => type === 'signal' || type === 'handler')
   const known = new Set(steps.map(({ name }) => messageNameOf(name)))
@@ -113,7 +121,7 @@ export function mayReplayOtherwise({ fault, patches }: Execution): boolean {
 async function replaySkippingRefusals(
   call: FunctionCall,
   { turns, unmarkedPatches }: { turns: readonly JournalTurn[]; unmarkedPatches: readonly string[] },
-  pause: Pause,
+  pause: YieldToEventLoop,
 ): Promise<Execution> {
   const skipped = new Set<string>()
   const skippedMax = Math.max(OUTDATED_REFUSALS_MAX.replays, OUTDATED_REFUSALS_MAX.turns / turns.length)
@@ -149,7 +157,7 @@ export function callFor({ handler, runSchemas, inputMigrations }: TaskDefinition
 export async function verifyEnding(
   call: FunctionCall,
   { turns, comparedEnding }: { turns: readonly JournalTurn[]; comparedEnding: unknown },
-  pause: Pause,
+  pause: YieldToEventLoop,
 ): Promise<Fault | null> {
   const replays = Math.min(VERIFICATION_MAX.replays, Math.ceil(VERIFICATION_MAX.turns / turns.length))
   for (let count = 0; count < replays; count++) {
@@ -174,7 +182,7 @@ export async function verifyEnding(
 export async function repairOf(
   call: FunctionCall,
   { entries, step }: { entries: readonly JournalEntry[]; step: string },
-  pause: Pause,
+  pause: YieldToEventLoop,
 ): Promise<{ step: string; withdraws?: number } | null> {
   const turns = validTurns(entries)
   // `delivery` is the turn that delivered the failure, and `withdraws` is its index in the journal.

@@ -52,7 +52,7 @@ export class StepCauses {
     return this.#itemCounts.size < COUNTED_ITEMS_MAX
   }
 
-  /** Counts the items of a map, and returns its `NodeSpec.earlierOccurrences`. */
+  /** Counts the items of a map, and returns its `StepSpec.earlierOccurrences`. */
   countItems(workflow: string, items: readonly unknown[]): number[] {
     const hashes = Array.from(items, (item) => hashOf([workflow, item]))
     const countOf = (hash: string) => this.#itemCounts.get(hash) ?? 0

@@ -3,14 +3,14 @@
  * can be asked for only during a turn.
  */
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
-import type { NodeSpec } from '../../../model/workflow/graphs/graph.js'
+import type { StepSpec } from '../../../model/workflow/graphs/graph.js'
 import type { ClosedWait } from '../../../model/workflow/reducers/turn-actions.js'
 import type { Scopes } from './scopes.js'
 
 /** A step that the function has just asked for. */
 export interface AskedStep {
   readonly name: string
-  readonly spec: NodeSpec
+  readonly spec: StepSpec
   readonly promise: Promise<unknown>
 }
 
@@ -28,7 +28,7 @@ export interface StepTarget {
    */
   guard<T>(what: string, action: () => T): T | undefined
   /** Adds a step to the current turn. Only an inline step has a `body`. */
-  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep
+  addStep(spec: Omit<StepSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep
   /** Ends an open step that only waits, such as a timer or signal, without an outcome. Its promise is not settled. */
   closeWait(wait: ClosedWait): void
 }

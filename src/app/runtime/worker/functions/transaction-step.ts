@@ -10,20 +10,20 @@ import type { Transaction } from '../../../../client/transactions/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { BuiltInGuard } from '../../../model/entity/isolation/built-ins.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode } from '../../../model/entity/values/values.js'
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { TaskContext } from '../../../model/workflow/api/task-types.js'
 import { intentKey } from '../../../model/workflow/effects/intents.js'
 import { cloneRunValue } from '../../../model/workflow/rows/large-values.js'
-import type { SizedValue } from '../../../model/workflow/state/node.js'
+import type { SizedValue } from '../../../model/workflow/state/step.js'
 import { UnstorableResultError } from '../../base/isolation.js'
-import type { Job } from '../../base/messages.js'
+import type { JobSpec } from '../../base/messages.js'
 import { toRunValue, valueScopeOf } from '../../storage/values/run-values.js'
 import { checkForSharing } from '../call-task.js'
-import { CommittedResult, type ExecutionHost, unstorableMessage } from '../execution.js'
+import { CommittedResult, type JobHost, unstorableMessage } from '../task-job.js'
 
 /** Returns a task that runs the handler of `step` as the callback of a transaction, unless that has committed before. */
-export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: Job): TaskDefinition {
+export function transactionTask(host: JobHost, step: TaskDefinition, job: JobSpec): TaskDefinition {
   const { type, shard, id, jobId } = job
   const intentId = { run: { shard: { app: host.app, type, number: shard }, id }, ...jobId }
   const resultKey = intentKey(intentId, 'result')
@@ -65,7 +65,7 @@ async function callBody(body: Handler, tx: Transaction): Promise<unknown> {
 }
 
 /** Copies the value, so that the function receives what was committed even if the body's code changes it later. */
-function storableResult(value: unknown, context: TaskContext, job: Job): ReturnType<typeof toRunValue> {
+function storableResult(value: unknown, context: TaskContext, job: JobSpec): ReturnType<typeof toRunValue> {
   checkForSharing(context, value)
   try {
     const result = toRunValue('the result', value, () => valueScopeOf(job))

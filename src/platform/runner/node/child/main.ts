@@ -5,7 +5,7 @@
 // Every bundle imports this module, so load it in advance.
 import '../../../../app/index.js'
 import { inspect } from 'node:util'
-import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/masking.js'
+import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/calls/masking.js'
 import { currentHandlerScope } from '../../../../app/process/async-context.js'
 import { handlesOneInput, reportInput } from '../../../../app/process/input-report.js'
 import { markReleaseProcess } from '../../../../app/process/release-process.js'

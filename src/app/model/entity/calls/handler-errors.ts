@@ -1,0 +1,64 @@
+/** Turns what a handler has thrown into the outcome or the error that its caller sees. */
+import { formatArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { ValidationError } from '../../../../common/base/schema.js'
+import type { EntityDefinition } from '../definition.js'
+import { safeguardsOf } from '../isolation/safeguards.js'
+import type { Owner } from '../isolation/shared-objects.js'
+import type { AppLimits } from '../limits.js'
+import { type EntityKey, entityName } from '../rows.js'
+import { decode, encodeChecked } from '../values/values.js'
+import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
+
+const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
+
+/** The entity on which a command or view runs. */
+export interface CalledEntity {
+  readonly definition: EntityDefinition
+  readonly key: EntityKey
+  readonly limits: AppLimits
+  readonly exists: boolean
+}
+
+/** The command or view that was asked for. The type may have none of this name. */
+interface CalledHandler {
+  readonly kind: 'command' | 'view'
+  readonly name: string
+  /** Identifies the run of a command, for the check for shared objects. */
+  readonly owner?: Owner
+}
+
+interface ErrorOutcome {
+  readonly outcome: Outcome
+  /** Null if the outcome is a rejection. */
+  readonly failure: HoldfastError | null
+}
+
+/** Returns the outcome of a command or view that has thrown. A rejection that cannot be stored becomes a failure. */
+export function outcomeOfError(entity: CalledEntity, handler: CalledHandler, error: unknown): ErrorOutcome {
+  const { definition, key, limits } = entity
+  const { kind, name, owner } = handler
+  if (error instanceof RejectedError) {
+    try {
+      safeguardsOf(definition).expectUnshared('the rejection', error.details, owner)
+      // Encode the rejection at the same nesting depth as in its commit, because encoding the commit must not fail.
+      return decode(encodeChecked('the rejection', { outcome: rejectionOutcome(error), failure: null }, limits))
+    } catch (encodingError) {
+      return outcomeOfError(entity, { kind, name }, encodingError)
+    }
+  }
+  const handlers = kind === 'command' ? definition.commands : definition.views
+  const isCallerAtFault = !handlers.has(name) || error instanceof ValidationError
+  const failure = isCallerAtFault
+    ? (error as HoldfastError)
+    : handlerError(key, `the ${kind} ${formatArgument(name)}`, error)
+  return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }
+}
+
+/** Reports that the handler which `what` names has thrown. `hint` is added unless the error is one of our own. */
+export function handlerError(key: EntityKey, what: string, error: unknown, hint = HANDLER_ADVICE): HoldfastError {
+  const code = error instanceof HoldfastError && error.code === 'TOO_LARGE' ? 'TOO_LARGE' : 'COMMAND_FAILED'
+  const advice = error instanceof HoldfastError ? '' : `; fix the code (${hint})`
+  const message = `${what} of ${entityName(key)} failed, and changed nothing: ${messageOf(error)}${advice}`
+  return new HoldfastError(code, message, { cause: error })
+}
