@@ -1,8 +1,8 @@
 breaks: a replay that succeeds heals a run that has diverged
 standsFor: subscriptions that stay stuck after the rollback, until somebody retries them
 killedBy:
-  simulation: functions
-  seed: 66
+  test: test/app/runtime/workflows/open-runs
+  title: is counted, listed and stuck with the difference, and a rollback heals it
 edits:
   - file: src/app/model/workflow/jobs/replay-results.ts
     text: |-

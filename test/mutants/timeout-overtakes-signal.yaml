@@ -2,7 +2,7 @@ breaks: a timeout is delivered after the signals that came before it
 standsFor: a vote that came in time, and is not counted
 killedBy:
   test: test/app/runtime/workflows/inbox
-  title: are delivered before a timeout that is later than they are
+  title: are delivered before a later timeout also if they are updates, which take a turn each
 edits:
   - file: src/app/model/workflow/reducers/inbox.ts
     text: |-

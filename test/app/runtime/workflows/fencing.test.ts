@@ -3,6 +3,7 @@ import { workflow } from '../../../../src/app/index.js'
 import { workflowOf } from '../../../../src/app/model/workflow/definitions/definition.js'
 import type { FunctionReport } from '../../../../src/app/model/workflow/jobs/function-protocol.js'
 import { classifyReport } from '../../../../src/app/model/workflow/jobs/function-reports.js'
+import { isCurrentJob } from '../../../../src/app/model/workflow/jobs/jobs.js'
 import { reducers } from '../../../../src/app/model/workflow/reducers/reducers.js'
 import type { RunEntityState } from '../../../../src/app/model/workflow/state/run.js'
 
@@ -24,6 +25,11 @@ function startedRun(): RunEntityState {
   reducers.started(state, { at: 5, graph, cause: 'test', fairnessKey: '', value: undefined, bytes: 0 })
   return state
 }
+
+it('waits only for the latest job of a step', () => {
+  const { run } = startedRun()
+  expect([0, 1].map((jobNumber) => isCurrentJob(run, { ...jobId, jobNumber }))).toEqual([false, true])
+})
 
 describe("a report of a function's job", () => {
   it.each<[string, string, Partial<FunctionReport>]>([

@@ -94,6 +94,21 @@ describe('signals', () => {
       },
     ))
 
+  it('are delivered before a later timeout also if they are updates, which take a turn each', () =>
+    withProgram(
+      async (ctx) => {
+        await ctx.sleep('busy', '2s')
+        let votes = 0
+        ctx.onUpdate('vote', () => votes++)
+        const hasQuorum = await ctx.condition(() => votes === 5, { timeout: 0 })
+        return ctx.step('announce', () => hasQuorum)
+      },
+      async ({ run }) => {
+        await Promise.all([1, 2, 3, 4, 5].map(() => run.update('vote', undefined)))
+        expect(await run.result()).toBe(true)
+      },
+    ))
+
   it('without data do not look like a timeout', () =>
     withProgram(
       async (ctx) => {
