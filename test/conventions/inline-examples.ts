@@ -83,7 +83,7 @@ function modulesOf(page: Page, pageIndex: number): BlockModule[] {
 
 /** Returns statements that import what a block takes from its scope, and export what it declares. */
 function linksOf(tree: ts.SourceFile, scope: Scope): string[] {
-  const declared = new Set(tree.statements.flatMap(namesOf))
+  const declared = new Set(tree.statements.filter((statement) => !ts.isExportDeclaration(statement)).flatMap(namesOf))
   const exported = exportsOf(tree)
   const words = new Set(tree.text.match(/\w+/g))
   const imports = [...scope]
