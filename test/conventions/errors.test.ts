@@ -4,9 +4,10 @@ import { describe, expect, it } from 'vitest'
 import { errorCatalogue, errorCodes } from '../../src/common/base/errors.js'
 import { filesUnder, root } from './project.js'
 
-const [errorsSection, rejectionsSection] = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').split(
-  '## Rejections',
-)
+const [errorsSection, retriesSection, rejectionsSection] = readFileSync(
+  join(root, 'docs/reference/errors.md'),
+  'utf8',
+).split(/## Which errors to retry|## Rejections/)
 
 /** The rows of the table in a section of docs/reference/errors.md, by code. */
 function documentedRows(section: string): Map<string, string[]> {
@@ -20,10 +21,12 @@ function documentedRows(section: string): Map<string, string[]> {
 
 describe('docs/reference/errors.md', () => {
   const rows = documentedRows(errorsSection!)
+  const retryRows = documentedRows(retriesSection!)
 
   it.each(errorCodes)('%s matches its entry in the error catalog', (code) => {
     const entry = errorCatalogue[code]
-    const [applied, grpc, retry, exit, meaning, action] = rows.get(code) ?? []
+    const [meaning, action] = rows.get(code) ?? []
+    const [applied, grpc, retry, exit] = retryRows.get(code) ?? []
     expect({ applied, grpc, retry, exit }).toEqual({
       applied: entry.mayHaveBeenApplied,
       grpc: entry.grpc,
@@ -35,7 +38,9 @@ describe('docs/reference/errors.md', () => {
   })
 
   it('documents no code that does not exist', () => {
-    expect([...rows.keys()].filter((code) => !(errorCodes as readonly string[]).includes(code))).toEqual([])
+    expect(
+      [...rows.keys(), ...retryRows.keys()].filter((code) => !(errorCodes as readonly string[]).includes(code)),
+    ).toEqual([])
   })
 
   it('lists exactly the built-in rejections', () => {
