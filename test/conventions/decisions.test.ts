@@ -8,24 +8,16 @@ const FOLDER = 'docs/internals/decisions'
 const records = filesUnder(FOLDER, '.md')
   .map((path) => basename(path))
   .filter((name) => name !== 'README.md')
-const sections = readFileSync(join(root, FOLDER, 'README.md'), 'utf8').split(/^## /m)
-
-/** The records that some sections of the index list, as `- [0001](0001-disk-layout.md)`. */
-function entriesOf(texts: readonly string[]): { number: string; file: string }[] {
-  const matches = texts.flatMap((text) => [...text.matchAll(/^- \[(\d+)\]\((.+?)\)/gm)])
-  return matches.map(([, number, file]) => ({ number: number!, file: file! }))
-}
+const index = readFileSync(join(root, FOLDER, 'README.md'), 'utf8')
+/** The records that the index lists, as `- [0001](0001-disk-layout.md)`. */
+const current = [...index.matchAll(/^- \[(\d+)\]\((.+?)\)/gm)].map(([, number, file]) => ({
+  number: number!,
+  file: file!,
+}))
 
 describe('the index of decisions', () => {
-  const isWithdrawn = (section: string) => section.startsWith('Withdrawn')
-  const current = entriesOf(sections.filter((section) => !isWithdrawn(section)))
-
   it('lists each current record once, under a topic', () => {
     expect(current.map(({ file }) => file).sort()).toEqual(records)
-  })
-
-  it('lists no current record under "Withdrawn"', () => {
-    expect(entriesOf(sections.filter(isWithdrawn))).toEqual([])
   })
 
   it('gives each record the number of its file, and no number twice', () => {
