@@ -85,6 +85,7 @@ await runCommand(
       console.log(`${name}: offered load and goodput are multiples of the capacity, ${Math.round(capacity)} calls/s`)
       const hosts = deployment.watchHosts()
       await CASES[name]!({ ...deployment, visitors, capacity, items, seconds })
+      console.log(`hosts at the end: ${deployment.hostPids().length}`)
       await visitors.verify(deployment.app)
       const lost = hosts.countEnded() - (name === 'crowd' ? 1 : 0)
       if (lost > 0) throw new Error(`${lost} hosts have ended under the load`)
