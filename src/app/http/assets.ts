@@ -1,6 +1,4 @@
-/**
- * Implements the option `assets`. The *digest* of each file (its hash for the ETag, and its gzipped form) is cached.
- */
+/** Implements the option `assets`. Each file's ETag and gzipped form are cached. */
 import { existsSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'

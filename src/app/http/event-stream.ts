@@ -1,6 +1,6 @@
 /**
  * Sends server-sent events: the values of a watched view, or the output of a run. The client's access is checked again
- * for as long as the stream is open. An `Exchange` is one HTTP request with its response.
+ * for as long as the stream is open.
  */
 import { objectToJson, valueToJson } from '../../client/data/value-json.js'
 import { every } from '../runtime/base/timing.js'

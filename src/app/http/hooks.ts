@@ -1,8 +1,8 @@
-/** Runs *hooks*: the app's code that an HTTP request calls, such as `authenticate`, `authorize` and schemas. */
+/** Runs the app's code that an HTTP request calls, such as `authenticate`, `authorize` and schemas. */
 import { valueFromJson, valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../model/entity/calls/outcome.js'
-import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
+import { protectPrototypes } from '../model/entity/isolation/built-ins.js'
 import { expectUnshared } from '../model/entity/isolation/shared-objects.js'
 import { callHandler, logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { AppPorts, HandlerScope } from '../runtime/base/ports.js'
@@ -77,7 +77,7 @@ export function callSynchronously<T>(deps: HookDeps, description: string, hook: 
     keepsCallerContext: true,
     onUnhandledRejection: (error) => logUnhandledRejection(deps.logger, description, error),
   }
-  return deps.userCode.runHandler(scope, () => protectBuiltIns(hook))
+  return deps.userCode.runHandler(scope, () => protectPrototypes(hook))
 }
 
 /**

@@ -7,9 +7,9 @@ import type { Transport } from './transport.js'
 type Credentials = Pick<Transport, 'request' | 'native'>
 
 /**
- * Calls the app's `authenticate` hook for one HTTP request or socket. A stream (a request that stays open) is *renewed*
- * periodically, which means that its access is checked again. All streams of a socket are renewed at the same moment,
- * and concurrent checks share one call of the hook, so its cost does not grow with the number of streams.
+ * Calls the app's `authenticate` hook for one HTTP request or socket. A request that stays open (a stream) is renewed
+ * periodically, by checking its access again. All streams of a socket are renewed at the same moment, and concurrent
+ * checks share one call of the hook, so its cost does not grow with the number of streams.
  */
 export class Login {
   readonly #deps: AccessHookDeps

@@ -22,7 +22,7 @@ function processMemoryMb(): number {
 
 /** The limits of a host that `createApp` starts. With more memory, it may hold more decoded data than by default. */
 export function hostLimits(memoryMb = processMemoryMb()): AppLimits {
-  // How much state the host can keep unpacked, that is, decoded into objects. It is measured by the encoded size.
+  // How much state the host can keep unpacked. It is measured by the encoded size.
   const decodedBytes = Math.floor(((memoryMb - BASE_MEMORY_MB) * MiB) / MEMORY_PER_DECODED_BYTE)
   return { ...appLimits, unpackedBytesMax: Math.max(appLimits.unpackedBytesMax, decodedBytes) }
 }

@@ -1,6 +1,6 @@
 /**
- * Carries the calls between an app's processes over gRPC. Each gRPC message (a *frame*) is a protobuf message with one
- * field. That field holds envelopes, which the runtime has already encoded.
+ * Carries the calls between an app's processes over gRPC. Each frame is a protobuf message with one field. That field
+ * holds envelopes, which the runtime has already encoded.
  */
 import type { Writable } from 'node:stream'
 import type grpc from '@grpc/grpc-js'

@@ -1,6 +1,6 @@
 /**
- * Keeps the code of a release (a deployed version of an app) from starting a host. That is the job of the runner, which
- * supervises the processes of deployed apps.
+ * Keeps the code of a release from starting a host. That is the job of the runner, which supervises the processes of
+ * deployed apps.
  */
 import { HoldfastError } from '../../common/base/errors.js'
 

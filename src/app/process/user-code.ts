@@ -29,7 +29,7 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly timeLimit: TimeLimit | undefined
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
-  /** The pipe to the runner, the parent process that starts and restarts a deployed host. Undefined without one. */
+  /** The pipe to a deployed host's runner. Undefined without one. */
   readonly #runnerFd: number | undefined
   /** The scopes that were passed to `runHandler`. */
   readonly #scopes = new WeakSet<HandlerScope>()

@@ -5,7 +5,7 @@
  *
  * One loop watches *invocations*: calls of the synchronous code of entities, each identified by the value of a shared
  * counter. One that blocks has its input quarantined, or else its entity suspended. The other loop watches asynchronous
- * *handlers*, such as tasks and consumers.
+ * handlers, such as tasks and consumers.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'

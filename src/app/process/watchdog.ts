@@ -1,9 +1,6 @@
 /**
  * The main thread's side of the watchdog. It writes what user code is running to shared memory, where the watchdog's
  * thread can read it even while this thread is blocked.
- *
- * An `Invocation` is the name and the encoded input of one call of an entity's code. To quarantine an input is to store
- * that the entity must refuse it for a while.
  */
 import { randomUUID } from 'node:crypto'
 import inspector from 'node:inspector'

@@ -1,8 +1,3 @@
-/**
- * Admission control for one HTTP request or socket. Its *ticket* charges up to three *accounts*, each with a quota: one
- * for the server, one for the client's address, and one for the caller. Rates are counted in *calls*, the cost of one
- * small request. If an account runs out of memory or connections, the ticket that holds the most is *evicted* (ended).
- */
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Visitor } from '../../model/entity/calls/visitor.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
@@ -39,8 +34,10 @@ export interface Ledger {
 }
 
 /**
- * Admits the work of one HTTP request or one socket. All of it is charged to the server, to the client's address and,
- * once that is known, to its caller. Each method that starts with `admit` throws `OVERLOADED` if one of them is at a limit.
+ * Admits the work of one HTTP request or one socket. It is charged to three accounts: the server's, that of the
+ * client's address and, once that is known, the caller's. Rates are counted in calls, the cost of one small request. If
+ * an account runs out of memory or connections, the ticket that holds the most is evicted. Each method that starts with
+ * `admit` throws `OVERLOADED` if an account is at a limit.
  */
 export class Ticket {
   /** The client's IP address, or null if the server does not tell it. */

@@ -1,6 +1,6 @@
 /**
- * A *list* is the part of an entity type's index that clients may read: the rows whose leading fields equal a *prefix*,
- * and whose next field may have to lie within *bounds*.
+ * Defines lists. A client reads the index rows whose leading fields equal a prefix, and whose next field may have to
+ * lie within bounds.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { type AnyQuery, keyValues } from '../../../common/base/index-keys.js'

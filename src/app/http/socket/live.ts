@@ -1,7 +1,4 @@
-/**
- * Serves the `input` request of a socket. An entity's live state is recomputed many times a second, as in a game, from
- * the current input of each caller, such as the keys that are pressed. `session.presence` carries it to the entity.
- */
+/** Serves the `input` request of a socket. `session.presence` carries the input to the entity. */
 import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityDefinition, expectId } from '../../model/entity/definition.js'

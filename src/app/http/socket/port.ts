@@ -1,5 +1,5 @@
 /**
- * The interface between a `SocketSession`, which speaks our protocol, and the *transport* that provides its WebSocket.
+ * The interface between a `SocketSession`, which speaks our protocol, and the transport that provides its WebSocket.
  * The transport is the package `ws` in production, and a fake in the simulator.
  */
 import type { HoldfastError } from '../../../common/base/errors.js'

@@ -1,8 +1,7 @@
 /**
  * The socket requests that concern runs: starts, signals, updates, results, output, and the values of `ctx.publish`.
  *
- * The changes of one socket run in order. If the option `reuseId` lets a new run take the id of one that has ended, the
- * new run is its successor.
+ * The changes of one socket run in order.
  */
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'

@@ -22,7 +22,7 @@ import { openWebSocket, type UpgradeArguments } from './ws-port.js'
 export const SOCKET_PATH = '/-/socket'
 /** Tells the route which handshake a request stands for. A header survives a framework's conversion to `Request`. */
 const ID_HEADER = 'holdfast-upgrade'
-/** The property of a server that lists its *handlers*: the `SocketUpgrades` of each HTTP service attached to it. */
+/** The property of a server that lists the `SocketUpgrades` of each HTTP service attached to it. */
 const ATTACHED = Symbol.for('holdfast.socketUpgrades')
 
 interface UpgradeDeps {

@@ -1,6 +1,6 @@
 /**
- * The framing and flow control of one WebSocket. Messages are lines of JSON, which are packed into *frames* that start
- * with a number. In a client's frame, that number is how many frames it has received, which *acknowledges* them. In a
+ * The framing and flow control of one WebSocket. Messages are lines of JSON, which are packed into frames that start
+ * with a number. In a client's frame, that number is how many frames it has received, which acknowledges them. In a
  * server's frame it is the time if the server asks for an acknowledgement, and otherwise 0.
  *
  * The socket is *congested* while acknowledgements lag, and streams then wait.

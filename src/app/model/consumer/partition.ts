@@ -1,9 +1,8 @@
 /**
  * The state of one consumer partition, which reads a contiguous slice of the source's shards.
  *
- * Each partition is a built-in entity, alone in its own shard, whose state has its *offset*: how far it has read. The
- * new offset and the handler's rows and messages are therefore written in one fenced commit, which makes them
- * exactly-once.
+ * Each partition is a built-in entity, alone in its own shard, whose state has its offset. The new offset and the
+ * handler's rows and messages are therefore written in one fenced commit, which makes them exactly-once.
  *
  * A dead-lettered commit is copied to a row and retried later, while the later commits of its entity queue behind it. A
  * commit is *missed* if it was deleted before the consumer read it.

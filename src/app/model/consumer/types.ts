@@ -1,7 +1,6 @@
 /**
- * The public types of a *consumer*: a handler that receives the commits of all entities of one type, its *source*. A
- * commit on which the handler keeps failing is *dead-lettered*: set aside and retried later, so that other entities can
- * go on.
+ * The public types of consumers. A commit on which the handler keeps failing is dead-lettered and retried later, so
+ * that other entities can go on.
  */
 import type { Duration } from '../../../common/base/duration.js'
 import type { TupleElement } from '../../../common/base/tuple.js'

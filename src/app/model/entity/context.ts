@@ -20,7 +20,7 @@ import {
 } from './definition.js'
 import type { ReadOnlyAccess } from './isolation/read-only.js'
 import { type Safeguards, safeguardsOf } from './isolation/safeguards.js'
-import type { Owner } from './isolation/shared-objects.js'
+import type { SharingScope } from './isolation/shared-objects.js'
 import type { Incarnations } from './lifecycle/incarnation.js'
 import type { AppLimits } from './limits.js'
 import { addTimerChange, type Commit, type CommitCause, type TransitionDraft } from './log/commit.js'
@@ -90,10 +90,10 @@ export class HandlerContext {
   /** Wraps `ctx.state` so that the handler cannot change it. Null if this type's handlers get the state unwrapped. */
   readonly #access: ReadOnlyAccess | null
   /**
-   * Identifies this call of the handler. Objects that it puts into events or messages are recorded under this owner.
-   * That detects an object which different calls share and change, and which could leak data between them.
+   * Identifies this call of the handler. Objects that it puts into events or messages are recorded in this scope. That
+   * detects an object which different calls share and change, and which could leak data between them.
    */
-  readonly #owner: Owner
+  readonly #scope: SharingScope
   #present: ReadonlySet<string> | null = null
   #hasReturned = false
   #reducerError: HoldfastError | null = null
@@ -106,9 +106,9 @@ export class HandlerContext {
     entity: ContextEntity,
     draft: TransitionDraft,
     handler: (ctx: HandlerContext) => unknown,
-    owner: Owner = Symbol(),
+    scope: SharingScope = Symbol(),
   ): unknown {
-    const ctx = new HandlerContext(entity, draft, owner)
+    const ctx = new HandlerContext(entity, draft, scope)
     try {
       // 'it' is the subject of the error message. The caller puts the handler's name in front.
       const result = expectSynchronous(
@@ -134,7 +134,7 @@ export class HandlerContext {
     return (context as HandlerContext)[TRACEPARENT]()
   }
 
-  private constructor(entity: ContextEntity, draft: TransitionDraft, owner: Owner) {
+  private constructor(entity: ContextEntity, draft: TransitionDraft, scope: SharingScope) {
     this.id = entity.key.id
     this.#safeguards = safeguardsOf(entity.definition)
     this.#access = this.#safeguards.readOnlyAccess()
@@ -144,7 +144,7 @@ export class HandlerContext {
     this.nowMs = draft.commit.timeMs
     this.#entity = entity
     this.#draft = draft
-    this.#owner = owner
+    this.#scope = scope
   }
 
   /** The set is a copy, so a handler that changes or keeps it does no harm. */
@@ -200,7 +200,7 @@ export class HandlerContext {
     const reducer = handlerOf(definition, 'events', name)
     expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
     // `copy` is a function. Each call of it returns a copy of the checked data.
-    const copy = this.#safeguards.acceptEvent(data, limits, this.#owner)
+    const copy = this.#safeguards.acceptEvent(data, limits, this.#scope)
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
@@ -257,7 +257,7 @@ export class HandlerContext {
         expectMessageArguments?.(name, values)
         this.#entity.definition.expectSendable?.({ type, name, args: values })
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
-        this.#safeguards.expectUnshared('a message', values, this.#owner)
+        this.#safeguards.expectUnshared('a message', values, this.#scope)
         addMessage(this.#entity, commit, { type, to, name, args })
       }
     }

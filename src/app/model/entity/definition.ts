@@ -1,6 +1,6 @@
 /**
  * Defines entity types. `entity()` validates the user's options, and turns them into an `EntityDefinition`, the form
- * that the runtime uses. Workflows, consumers, limiters and the scheduler are *built-in* types with the same form.
+ * that the runtime uses. Built-in types have the same form.
  *
  * This file also collects definitions from an app's modules, looks up their handlers, and validates names and ids. A
  * *brand* is a symbol property by which a definition is recognized, even if another copy of the SDK has created it.

@@ -17,7 +17,7 @@ import { type EntityDefinition, handlerOf, timerHandlerOf } from './definition.j
 import type { IndexSpec } from './indexes/definition.js'
 import type { EntryCache } from './indexes/entries.js'
 import { safeguardsOf } from './isolation/safeguards.js'
-import type { Owner } from './isolation/shared-objects.js'
+import type { SharingScope } from './isolation/shared-objects.js'
 import { expectEntity } from './lifecycle/existence.js'
 import { expiryTimerChange, hasExpired, isActivity, lastActivityOf } from './lifecycle/expiry.js'
 import { Incarnations } from './lifecycle/incarnation.js'
@@ -395,7 +395,7 @@ export class EntityMachine {
     const { commit } = draft
     if (traceparent !== undefined) commit.traceparent = traceparent
     // Identifies this call, so that an object which it shares with other calls can be detected.
-    const owner = Symbol()
+    const scope = Symbol()
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
@@ -403,15 +403,15 @@ export class EntityMachine {
       if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
       const run = (ctx: HandlerContext) => command(ctx, ...values)
-      const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
+      const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, scope)
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
-      safeguardsOf(this.definition).expectUnshared('the reply', reply, owner)
+      safeguardsOf(this.definition).expectUnshared('the reply', reply, scope)
       return { transition: this.finishHandlerTransition(draft), outcome, failure: null }
     } catch (error) {
       this.#abortTransition(draft)
       if (error instanceof ReceiverFullError) throw error
-      const { outcome, failure } = outcomeOfError(this, { kind: 'command', name, owner }, error)
+      const { outcome, failure } = outcomeOfError(this, { kind: 'command', name, scope }, error)
       const withoutEffects = { timeMs: commit.timeMs, cause: commit.cause, outcome }
       const transition = this.finishTransition({ commit: withoutEffects, rows: [], needsSnapshot: false })
       return { transition, outcome: encode(outcome), failure }
@@ -454,10 +454,10 @@ export class EntityMachine {
    *
    * @throws HoldfastError if the handler fails.
    */
-  tick(handler: (ctx: HandlerContext) => void, nowMs: number, owner: Owner): Transition | null {
+  tick(handler: (ctx: HandlerContext) => void, nowMs: number, scope: SharingScope): Transition | null {
     const draft = this.beginTransition({ kind: 'tick' }, nowMs)
     try {
-      HandlerContext.run(this, draft, handler, owner)
+      HandlerContext.run(this, draft, handler, scope)
       const { events, sends, timers, deleted } = draft.commit
       const hasEffects = (events ?? sends ?? timers ?? deleted) !== undefined
       return hasEffects ? this.finishHandlerTransition(draft) : null

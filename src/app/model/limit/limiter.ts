@@ -1,13 +1,12 @@
 /**
- * The *limiter*: the built-in entity that enforces one key of one limit, like a semaphore with a rate.
+ * The limiter enforces one key of one limit, like a semaphore with a rate.
  *
- * A run sends `acquire` to get a *permit*, the permission to start one piece of work. If the limit has room, the
- * request becomes a *holder*. Otherwise it is a *waiter* in the queue, and gets the message `permitGranted` later. The
- * run sends `start` when the work has begun, which counts toward the rate, and `release` when it no longer wants the
- * permit.
+ * A run sends `acquire` to get a permit. If the limit has room, the request becomes a holder. Otherwise it is a waiter
+ * in the queue, and gets the message `permitGranted` later. The run sends `start` when the work has begun, which counts
+ * toward the rate, and `release` when it no longer wants the permit.
  *
- * Only the *front* of the queue is in the state. The other waiters *overflow* into a row each. A command cannot read
- * rows, so the host's `LimiterDriver` scans them, and calls `refill` when the front runs low.
+ * Only the front of the queue is in the state. The other waiters overflow into a row each. A command cannot read rows,
+ * so the host's `LimiterDriver` scans them, and calls `refill` when the front runs low.
  */
 
 import type { Outcome } from '../entity/calls/outcome.js'

@@ -4,8 +4,8 @@
  * Each schedule has a timer `due:<name>` for its next occurrence, whose handler starts a run. The run reports its end
  * with `childEnded`, as any child does.
  *
- * Hosts register their schedules when they start. A host of a deployed app has the *generation* of its deploy, a number
- * that rises with each deploy. A self-managed host has generation 0.
+ * Hosts register their schedules when they start. A deployed host passes the generation of its deploy. A self-managed
+ * host has generation 0.
  */
 
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/calls/outcome.js'

@@ -1,8 +1,4 @@
-/**
- * The state and events of an app's scheduler. The limits keep that state within one row.
- *
- * The *scheduler* is the built-in entity that holds all schedules of the app.
- */
+/** The state and events of an app's scheduler. The limits keep that state within one row. */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { RejectedError } from '../entity/calls/outcome.js'
 import type { Context } from '../entity/types.js'

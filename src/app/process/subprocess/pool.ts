@@ -1,5 +1,5 @@
 /**
- * Runs the attempts of *isolated* tasks in subprocesses, which can be killed at a time or memory limit, and keeps idle
+ * Runs the attempts of isolated tasks in subprocesses, which can be killed at a time or memory limit, and keeps idle
  * subprocesses for reuse. A deployed host also isolates suspects, which may be what crashes it.
  */
 import { AsyncResource } from 'node:async_hooks'

@@ -25,7 +25,7 @@ export interface LoadRequest {
   readonly module: string
   /** The ids of the tasks that it must export. */
   readonly tasks: readonly string[]
-  /** The secrets to hide in errors, in all their spellings. */
+  /** The secrets to hide in errors, each in every form in which it may appear. */
   readonly maskedTexts: readonly string[]
   readonly cluster: CredentialOptions & { readonly endpoints: readonly string[] }
   readonly app: {

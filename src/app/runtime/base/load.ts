@@ -1,7 +1,4 @@
-/**
- * What a host of a deployed app reports to its runner, the process that has started it. The reports decide how many
- * hosts the app gets.
- */
+/** What a host of a deployed app reports to its runner. The reports decide how many hosts the app gets. */
 export interface HostLoad {
   /** The host's name in the app's registry. */
   readonly name: string

@@ -98,9 +98,9 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
 }
 
 /**
- * Like `readTail`, but includes all undelivered messages (the outbox). Those that do not fit into a snapshot are in
- * separate overflow rows, which change as messages are delivered. So the result is exact only if the entity commits
- * nothing meanwhile, as when its owner loads it.
+ * Like `readTail`, but includes the whole outbox. Messages that do not fit into a snapshot are in separate overflow
+ * rows, which change as messages are delivered. So the result is exact only if the entity commits nothing meanwhile, as
+ * when its owner loads it.
  */
 export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {
   const stored = await readTail(db, entity)

@@ -49,10 +49,7 @@ export interface CallsRequest extends EntityAddress {
   readonly senderOutboxBytes?: number | undefined
 }
 
-/**
- * Resends or discards a dead letter (a failed message) that the addressed entity has sent. The reply says whether the
- * dead letter existed.
- */
+/** Resends or discards a dead letter that the addressed entity has sent. The reply says whether the dead letter existed. */
 export interface DeadLetterRequest extends EntityAddress, MessagePosition {
   readonly op: 'resend' | 'discard'
 }
@@ -126,10 +123,7 @@ export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly isFromStep?: boolean
 }
 
-/**
- * A poll gets an empty reply after this long without updates. A feed, the series of values that a host computes for all
- * watchers of one view with the same arguments, is dropped after this long without polls.
- */
+/** A poll gets an empty reply after this long without updates. A feed is dropped after this long without polls. */
 export const LONG_POLL_MS = 10_000
 
 /** A long poll for an entity's events. Because watchers pull, the host queues nothing for one that stops reading. */
@@ -141,10 +135,7 @@ export interface EventsRequest extends EntityAddress {
   readonly isFirst: boolean
 }
 
-/**
- * How long a lease lasts without a renewal. A *lease* tells an entity that a user is watching it through a WebSocket.
- * The HTTP server that holds the socket renews it.
- */
+/** How long a presence lease lasts without a renewal. */
 export const LEASE_MS = 10_000
 
 /** A user's latest real-time input to the entity, such as a pointer position. */

@@ -1,10 +1,4 @@
-/**
- * The *ports* of an app: the interfaces through which it reaches the network, the store, the clock and user code.
- *
- * A host is either *self-managed* (the user starts it) or *deployed* (a *runner* process starts it, following a stored
- * *plan* that lists the hosts that the app should have). The *watchdog* is a thread that kills a host whose event loop
- * is blocked, after recording which user code was running.
- */
+/** The interfaces through which an app reaches the network, the store, the clock and user code. */
 
 import type { ClientCore } from '../../../client/core.js'
 import type { Holdfast } from '../../../client/types.js'

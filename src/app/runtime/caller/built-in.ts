@@ -1,7 +1,4 @@
-/**
- * Helpers for the handles of workflow runs, consumers and schedules. All of these are built-in entities. A type's
- * *category* says which kind it is, or 'entity' for the user's own types.
- */
+/** Helpers for the handles of workflow runs, consumers and schedules. All of these are built-in entities. */
 
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument, notFound } from '../../../common/base/arguments.js'

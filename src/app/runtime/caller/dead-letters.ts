@@ -1,6 +1,6 @@
 /**
- * The operator's calls for *dead letters*: messages from an entity or consumer that have failed for good. They are
- * stored with their sender until they are resent or discarded.
+ * The operator's calls for the dead letters of an entity or consumer. They are stored with their sender until they are
+ * resent or discarded.
  */
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'

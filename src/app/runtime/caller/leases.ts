@@ -1,9 +1,8 @@
 /**
  * The HTTP server's side of presence: it tells the host that owns an entity who is watching it (decision 0096).
  *
- * The server holds a lease for each socket that watches the entity, and renews it every few seconds. If the server
- * dies, its leases expire, and their callers are no longer present. A lease can also carry an input: a small value,
- * such as the keys that a player holds down, which the entity reads in its ticks (its periodic real-time updates).
+ * The server holds a lease for each socket that watches the entity, and renews it every few seconds. If the server dies,
+ * its leases expire, and their callers are no longer present. A lease can also carry the caller's input for a live state.
  */
 import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'

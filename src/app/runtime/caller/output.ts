@@ -3,7 +3,7 @@
  *
  * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. Users get it
  * as text that also has the run's `startedAt`, which tells the run from a later one with the same id. The run's owner
- * replies with stored rows, which hold segments: consecutive chunks of one step, or a single other event.
+ * replies with stored rows of segments.
  */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'

@@ -1,7 +1,7 @@
 /**
  * The caller's side of `Run.delete`, which erases a run with all its descendants (decision 0142).
  *
- * The children of a run are found in its log, as the messages that started them. If the logs may have a *gap*, an index
+ * The children of a run are found in its log, as the messages that started them. If the logs may have a gap, an index
  * of all descendants is searched too.
  */
 

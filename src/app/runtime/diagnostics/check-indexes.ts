@@ -40,7 +40,7 @@ interface IndexCheckDeps {
 /**
  * Verifies the indexes that the user has declared for one entity type, as a part of `check`.
  *
- * An entity's index entries are stored twice: as the rows that queries read, and as a *recorded* copy in the entity's
+ * An entity's index entries are stored twice: as the rows that queries read, and as a recorded copy in the entity's
  * shard, from which its host knows what to delete when the state changes. So there are two comparisons. `addEntity`
  * compares the state with the recorded entries, and `finish` compares the recorded entries with the rows.
  */

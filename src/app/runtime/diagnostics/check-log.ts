@@ -26,9 +26,8 @@ export interface CheckedState {
  * Verifies the log of one entity, whose rows must be added oldest first.
  *
  * A log has one commit per revision, and some commits also have a snapshot. The check replays the commits, and compares
- * the result with each snapshot: both the state and the pending work, which is the timers, the undelivered messages and
- * the present callers. Messages that do not fit into a snapshot are stored in overflow rows, and the snapshot only
- * counts them.
+ * the result with each snapshot: both the state and the pending work. Messages that do not fit into a snapshot are
+ * stored in overflow rows, and the snapshot only counts them.
  *
  * It keeps only the call ids and the commits since the last snapshot in memory.
  */

@@ -4,10 +4,10 @@
  * on the number of entities.
  *
  * The less obvious kinds of problem:
- * - `tick`, `presence`: the periodic update of a real-time entity, or its handler for users who come and go, throws.
+ * - `tick`, `presence`: a tick or a presence handler throws.
  * - `size`: an entity still works, but has passed half of a limit on its state or its index entries.
  * - `suspended`: an entity was stopped because its code did not return.
- * - `outbox`: an entity's messages cannot be delivered. A `deadLetter` is a message that has failed for good.
+ * - `outbox`: an entity's messages cannot be delivered.
  * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
  */
 import type { Holdfast } from '../../../client/types.js'

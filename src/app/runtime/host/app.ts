@@ -1,9 +1,8 @@
 /**
  * Implements `App`, the object that `createApp` returns, and its startup and shutdown.
  *
- * Every process with an `App` is a *caller*: it can send requests to entities and workflow runs. A process that lists
- * definitions is also a host: it owns shards, runs tasks in its worker, and announces itself with heartbeats in the
- * app's registry. The *directory* is a process's cached view of that registry.
+ * Every process with an `App` can send requests to entities and workflow runs. A process that lists definitions is also
+ * a host: it owns shards, runs tasks in its worker, and announces itself with heartbeats in the app's registry.
  *
  * The functions named `…Of(app)` give other parts of Holdfast access to internals that the public `App` type hides.
  */

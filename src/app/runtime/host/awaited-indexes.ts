@@ -8,9 +8,9 @@ import { describeBuild, readIndexStatuses } from '../storage/indexes/status.js'
 /**
  * Finds the indexes that a newly deployed host has to wait for before it can serve HTTP traffic.
  *
- * During a deploy, the first host of the new release (the canary) runs beside the old hosts. If the new code declares
- * an index that the old code lacks, reads of that index fail until it is built. The canary reports such an *awaited*
- * index with its load, and the traffic stays with the old hosts meanwhile.
+ * During a deploy, the first host of the new release runs beside the old hosts. If the new code declares an index that
+ * the old code lacks, reads of that index fail until it is built. The new host names the index in its load reports to
+ * the runner, and the traffic stays with the old hosts meanwhile.
  */
 export class AwaitedIndexes {
   readonly #host: HostServices & LocalHost

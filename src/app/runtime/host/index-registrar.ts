@@ -21,9 +21,8 @@ import type { StoredIndex } from '../storage/indexes/read.js'
 /**
  * Keeps each entity type's catalog of indexes in line with the code that the app's hosts run.
  *
- * A catalog records the current release, which is that of the host that started last, and the one before it. An index
- * is *dropped* from the catalog once neither of these releases nor any live host declares it. Its rows are *purged*
- * afterwards.
+ * A catalog records the current release, which is that of the host that started last, and the one before it. An index is
+ * dropped from the catalog once neither of these releases nor any live host declares it. Its rows are purged afterwards.
  *
  * Every host runs this. The `with…` functions return the same catalog object if they change nothing.
  */

@@ -3,9 +3,8 @@ import { AwaitedIndexes } from './awaited-indexes.js'
 import type { ShardOwner } from './owner.js'
 
 /**
- * Measures a host's load for its runner, the process that starts and stops the hosts of a deployed app. To find out how
- * long the host has been idle, it compares request counters between samples. A request therefore need not read the
- * clock.
+ * Measures a host's load for its runner. To find out how long the host has been idle, it compares request counters
+ * between samples. A request therefore need not read the clock.
  */
 export class LoadSampler {
   readonly #owner: ShardOwner

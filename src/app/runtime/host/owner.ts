@@ -236,7 +236,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   /**
-   * Returns the object that takes the shard's requests. Before the claim, that is a *handover*, which asks the previous
+   * Returns the object that takes the shard's requests. Before the claim, that is a handover, which asks the previous
    * owner to release the shard and then claims it.
    */
   #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {

@@ -3,7 +3,7 @@
  * has written its entities. Comparing the host's code with that row catches changes that would break stored data, such
  * as another shard count, or a new state field without a migration.
  *
- * A row lists the type's *members* as strings: `field total`, `event added`, `timer expire`, `option presence`,
+ * A row lists the type's members as strings: `field total`, `event added`, `timer expire`, `option presence`,
  * `live field score`.
  */
 
@@ -29,8 +29,7 @@ import { ensureSalt, withSalt } from './salt.js'
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
  * `retentionHold`, or one of its migrations or state fields is new.
  *
- * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, and the
- * backfills, which are the fields that `holdfast dev` has added to stored states in place of a migration.
+ * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, and the backfills.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
  * if its entities lack a state field that was added without a new version and a migration, or if it is a workflow that

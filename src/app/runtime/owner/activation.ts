@@ -1,11 +1,4 @@
-/**
- * One entity in the memory of the host that owns its shard.
- *
- * A *sweep* is the host's periodic maintenance, which also evicts unused entities.
- *
- * A *suspended* entity runs no code at all. A *quarantine* is milder: it restricts only the inputs that have blocked a
- * host before.
- */
+/** One entity in the memory of the host that owns its shard. */
 
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -85,8 +78,8 @@ interface FailedEntity {
   readonly kind: 'failed'
   readonly failure: Failure
   /**
-   * Set for a *provisional* suspension, which is one that expires by itself. Nothing tells this host when it expires,
-   * so every sweep loads the entity again.
+   * Set for a provisional suspension, which expires by itself. Nothing tells this host when it expires, so every sweep
+   * loads the entity again.
    */
   readonly isProvisional?: boolean
 }

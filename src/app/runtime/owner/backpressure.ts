@@ -1,6 +1,5 @@
 /**
- * An entity's messages wait in its outbox until their receiver has taken them. A receiver is *full* if too many bytes
- * wait for it, and transitions that send to it are then refused (decisions 0050 and 0088).
+ * Refuses the transitions that send to a full receiver (decisions 0050 and 0088).
  *
  * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the transition if
  * one of its receivers is full. The caller of a refused command retries, and a refused timer waits.

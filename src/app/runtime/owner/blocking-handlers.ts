@@ -1,9 +1,9 @@
 /**
  * Lists the commands and views that have recently blocked a host's event loop for so long that its watchdog ended it.
  *
- * The watchdog also quarantines the invocation: that one input is no longer run on that one entity. But a client could
- * hang the next host by changing either the input or the entity's id. So a listed handler runs with a time limit on all
- * entities of its type, until its entry expires (decision 0132).
+ * The watchdog also quarantines the invocation, but only on its own entity. A client could hang the next host by
+ * changing either the input or the entity's id. So a listed handler runs with a time limit on all entities of its type,
+ * until its entry expires (decision 0132).
  */
 import type { Holdfast } from '../../../client/types.js'
 import { keys, parseBlockingHandlerKey, type ShardKey } from '../../model/entity/rows.js'

@@ -1,7 +1,6 @@
 /**
- * Tells retention and erasure which commits of a shard its consumers still have to read. A consumer processes the
- * commits of an entity type in the background. It is split into partitions, and each partition stores its position in
- * the shards that it reads.
+ * Tells retention and erasure which commits of a shard its consumers still have to read. Each partition stores its
+ * position in the shards that it reads.
  */
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'

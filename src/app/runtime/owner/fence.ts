@@ -22,8 +22,7 @@ export class FencedError extends Error {
 const CLAIM_ATTEMPTS_MAX = 5
 
 /**
- * Guarantees that a shard has a single writer. An instance represents one *claim*: a period during which this host owns
- * the shard.
+ * Guarantees that a shard has a single writer. An instance represents one claim.
  *
  * Every batch is conditional on the version of the shard record, and rewrites that record. So once a claim is
  * committed, no batch of an earlier claim can be applied, however long its process was paused. What the owner then

@@ -3,8 +3,7 @@
  * Workflow runs keep their whole log, and are erased by `startRetention` instead. Only their idempotency records and
  * tombstones expire here.
  *
- * To *trim* a log is to delete its old commits, and to *purge* it is to delete all of it. A consumer that has not read
- * some commits yet has a *hold* on them, which delays their deletion.
+ * A consumer that has not read some commits yet has a *hold* on them, which delays their deletion.
  *
  * Every commit that can expire is covered by an entry in its shard's retention index. So the cleaner finds entities that
  * nobody calls any more, and its work depends on the rate of commits, not on the number of entities.

@@ -22,7 +22,7 @@ const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 const WARN_AT_ATTEMPT = 12
 /** After this many failed attempts, a request carries only the receiver's oldest message. */
 const PROBE_FROM_ATTEMPT = 4
-/** While a type has no host, only this many of its receivers are tried. They serve as *probes* for all the others. */
+/** While a type has no host, only this many of its receivers are tried. They serve as probes for all the others. */
 const UNHOSTED_PROBES_MAX = 16
 /** A receiver that has accepted nothing for this long is not just busy or moving to another host. */
 const STALLED_AFTER_MS = 5_000

@@ -1,7 +1,7 @@
 /**
- * Keeps an invocation that has blocked one host from blocking the next, while its entity serves everything else. An
- * invocation is one handler with one input. If it hangs, the host's watchdog stores a hash of it before ending the
- * host, and later owners fail it without running it (decision 0048).
+ * Keeps an invocation that has blocked one host from blocking the next, while its entity serves everything else. If the
+ * invocation hangs, the host's watchdog stores a hash of it before ending the host, and later owners fail it without
+ * running it (decision 0048).
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../../common/base/errors.js'

@@ -35,9 +35,9 @@ interface AdmittedRequest {
 /**
  * Authorizes and audits the requests on one authenticated connection to a host.
  *
- * Each request needs permissions (*verbs*) on its entity type: `call`, `view`, `inspect`, `repair` or `host`. A peer
- * with the `host` permission is another host of the app, and is trusted. The requests of all other peers lose the
- * fields that only a host may set.
+ * Each request needs permissions (verbs) on its entity type: `call`, `view`, `inspect`, `repair` or `host`. A peer with
+ * the `host` permission is another host of the app, and is trusted. The requests of all other peers lose the fields
+ * that only a host may set.
  */
 export class CallerGuard {
   readonly #principal: Principal
@@ -212,8 +212,8 @@ function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
 }
 
 /**
- * Removes the graph (the run's steps and their arguments) from a start call, so that the host builds it from its own
- * code. With a graph of their own, a user could run any task with any arguments.
+ * Removes the graph from a start call, so that the host builds it from its own code. With a graph of their own, a user
+ * could run any task with any arguments.
  */
 function withoutGraph(call: Call): Call {
   if (call.name !== 'start') return call

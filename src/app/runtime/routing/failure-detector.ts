@@ -20,9 +20,9 @@ const MONITORED_HOSTS = 2
 type NamedHost = readonly [name: string, row: RegisteredHost]
 
 /**
- * Finds hosts whose heartbeats have stopped, and marks them as *expired* by setting `silentSinceMs` in their rows of
- * the app's registry. Every host runs this. The live hosts form a ring by name, in which each *monitors* (reads the
- * heartbeats of) the next two. So the number of reads per host is constant while nothing fails.
+ * Finds hosts whose heartbeats have stopped, and marks them as expired by setting `silentSinceMs` in their rows of the
+ * app's registry. Every host runs this. The live hosts form a ring by name, in which each monitors the heartbeats of
+ * the next two. So the number of reads per host is constant while nothing fails.
  */
 export class FailureDetector {
   readonly #db: Holdfast

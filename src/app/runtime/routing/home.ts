@@ -1,5 +1,5 @@
 /**
- * Decides whether an app is *paused*, which means that it starts no work.
+ * Decides whether an app is paused.
  *
  * A copy of an app, such as a restored backup, must not run beside the original, or both would send the same emails. So
  * each app stores the id of its *home*, the cluster on which it may run. In a copy, that id differs from the id of the

@@ -13,7 +13,7 @@ import type { AppPorts } from '../base/ports.js'
 import { Channel } from './channel.js'
 import type { ReceivedEnvelope } from './frame-validation.js'
 
-/** The interval between pings. This file measures time in such *ticks*. */
+/** The interval between pings. This file measures time in such ticks. */
 export const TICK_MS = 200
 /** A host that is silent for this many ticks (one second) is marked down, and requests go to other hosts. */
 const SILENT_TICKS_MAX = 5

@@ -3,8 +3,8 @@ import { coalesced } from '../base/timing.js'
 import { describePause, mayRepeatWork, readHome } from './home.js'
 
 /**
- * This process's view of whether its app is paused, which means that it starts no work. An operator can pause an app,
- * and a copied or restored app begins paused. `refresh` reads the state from the store.
+ * This process's view of whether its app is paused. An operator can pause an app, and a copied or restored app begins
+ * paused. `refresh` reads the state from the store.
  */
 export class PauseFollower {
   isPaused = false

@@ -1,5 +1,5 @@
 /**
- * The *registry* of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites
+ * The registry of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites
  * one *marker* row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'

@@ -62,12 +62,10 @@ interface Placement {
  * Routes each request to the host that should own its shard: the first reachable host in rendezvous hash order (Thaler
  * and Ravishankar 1998). A host is either this process (`LocalHost`) or a connection to another (`HostLink`).
  *
- * Routing is only a hint. A host owns a shard once it has claimed it, by writing the shard's record in the store. A
- * host forwards a request only to a host ranked above itself, so requests never loop, even if hosts disagree about who
- * is alive.
+ * A host forwards a request only to a host ranked above itself, so requests never loop, even if hosts disagree about
+ * who is alive.
  *
- * A *definition version* (`schemaVersion`) is the `version` in an entity type's code. During an upgrade, a shard that
- * newer code has claimed is not routed to older code.
+ * During an upgrade, a shard that code with a higher `schemaVersion` has claimed is not routed to older code.
  */
 export class Router {
   readonly directory: Directory
@@ -153,7 +151,7 @@ export class Router {
     if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= minVersion)
       hosts.push([local.name, local])
     const weight = (name: string) => hash(`${name}/${type}/${shard}`)
-    // Draining hosts, which are about to stop, come last. Within a tier the highest weight wins, and names break ties.
+    // Draining hosts come last. Within a tier the highest weight wins, and names break ties.
     const tier = (host: HostLink | LocalHost) => Number(host instanceof HostLink ? host.isDraining : this.#isDraining)
     hosts.sort(([a, hostA], [b, hostB]) => tier(hostA) - tier(hostB) || weight(b) - weight(a) || (a < b ? -1 : 1))
     return hosts.map(([, host]) => host)

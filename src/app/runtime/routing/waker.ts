@@ -9,9 +9,9 @@ const WAKE_INTERVAL_MS = 1_000
 const WAIT_MS = 500
 
 /**
- * Asks the runners (the processes that start hosts) for a host, by rewriting the app's *wake key* in the store. The
- * runners act on the key only while its last write is recent, and nobody clears it. If it were cleared as an
- * acknowledgement, a request could be lost when a host stops or a runner crashes at that moment.
+ * Asks the runners for a host, by rewriting the app's *wake key* in the store. The runners act on the key only while
+ * its last write is recent, and nobody clears it. If it were cleared as an acknowledgement, a request could be lost
+ * when a host stops or a runner crashes at that moment.
  */
 export class Waker {
   readonly #ports: Pick<AppPorts, 'db' | 'clock'>

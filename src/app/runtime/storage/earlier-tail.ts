@@ -10,9 +10,8 @@ import { entityExists, readTail, rowsNewestFirst, trimmedError } from '../base/l
 const USE_BACKUP = 'bring it back with `holdfast backup restore-data --entities`'
 
 /**
- * Reads what is needed to restore an entity to an earlier revision: the tail of its log at that revision, which is a
- * snapshot and the commits after it. Without `revision`, the entity must be deleted, and the revision just before its
- * last deletion is used.
+ * Reads what is needed to restore an entity to an earlier revision: the tail of its log at that revision. Without
+ * `revision`, the entity must be deleted, and the revision just before its last deletion is used.
  *
  * @throws HoldfastError `NOT_FOUND` or `COMPACTED` if the log no longer has that revision, or `INVALID_ARGUMENT` if the
  * entity did not exist at it.

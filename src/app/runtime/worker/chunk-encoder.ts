@@ -7,7 +7,7 @@ const ATTEMPT_BYTES_MAX = 16 * 1024 * 1024
 /** Turns off the size check of `encodeChecked`, because a chunk has its own limit and error message. */
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
-/** Checks and encodes the chunks (the values passed to `ctx.write`) of one attempt, in a host or in a subprocess. */
+/** Checks and encodes the chunks of one attempt, in a host or in a subprocess. */
 export class ChunkEncoder {
   /** The size of all chunks so far. */
   bytes = 0

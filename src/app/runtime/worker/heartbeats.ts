@@ -14,8 +14,8 @@ interface HeartbeatEvents {
 }
 
 /**
- * Implements `ctx.progress` for one attempt of a task. Each call is a *heartbeat*, which restarts the heartbeat timeout
- * and never leaves the worker. A call with a value also leads to a *checkpoint*: the latest value is stored in the run,
+ * Implements `ctx.progress` for one attempt of a task. Each call is a heartbeat, which restarts the heartbeat timeout
+ * and never leaves the worker. A call with a value also leads to a checkpoint: the latest value is stored in the run,
  * and the next attempt gets it as `ctx.lastProgress`.
  */
 export class Heartbeats {

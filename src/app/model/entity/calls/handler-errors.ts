@@ -4,7 +4,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
 import type { EntityDefinition } from '../definition.js'
 import { safeguardsOf } from '../isolation/safeguards.js'
-import type { Owner } from '../isolation/shared-objects.js'
+import type { SharingScope } from '../isolation/shared-objects.js'
 import type { AppLimits } from '../limits.js'
 import { type EntityKey, entityName } from '../rows.js'
 import { decode, encodeChecked } from '../values/values.js'
@@ -25,7 +25,7 @@ interface CalledHandler {
   readonly kind: 'command' | 'view'
   readonly name: string
   /** Identifies the run of a command, for the check for shared objects. */
-  readonly owner?: Owner
+  readonly scope?: SharingScope
 }
 
 interface ErrorOutcome {
@@ -37,10 +37,10 @@ interface ErrorOutcome {
 /** Returns the outcome of a command or view that has thrown. A rejection that cannot be stored becomes a failure. */
 export function outcomeOfError(entity: CalledEntity, handler: CalledHandler, error: unknown): ErrorOutcome {
   const { definition, key, limits } = entity
-  const { kind, name, owner } = handler
+  const { kind, name, scope } = handler
   if (error instanceof RejectedError) {
     try {
-      safeguardsOf(definition).expectUnshared('the rejection', error.details, owner)
+      safeguardsOf(definition).expectUnshared('the rejection', error.details, scope)
       // Encode the rejection at the same nesting depth as in its commit, because encoding the commit must not fail.
       return decode(encodeChecked('the rejection', { outcome: rejectionOutcome(error), failure: null }, limits))
     } catch (encodingError) {

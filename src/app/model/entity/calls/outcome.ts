@@ -1,7 +1,4 @@
-/**
- * An *outcome* is the result of a call, in the form in which it is stored and sent. This file converts between outcomes
- * and what handlers return or throw.
- */
+/** Converts between outcomes and what handlers return or throw. */
 
 import { brandClass } from '../../../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../../../common/base/errors.js'

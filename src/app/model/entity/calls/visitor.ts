@@ -1,10 +1,10 @@
 /**
- * What the HTTP server tells an entity's host about a *visitor*, which is an outside client that uses HTTP or a socket.
- * The host needs this to enforce CPU quotas, and to check that a request reaches the run for which it was authorized.
+ * What the HTTP server tells an entity's host about a visitor. The host needs this to enforce CPU quotas, and to check
+ * that a request reaches the run for which it was authorized.
  *
- * A visitor that has logged in has a name, its *caller*, and the quota `clientLimits.perCaller`. Each *network* (an
- * IPv4 address or an IPv6 /64, which the options call an address) also has the quota `clientLimits.perAddress`. The
- * anonymous visitors of one network count as one client, which gets half of the network's quota.
+ * A visitor that has logged in has a `caller`, and the quota `clientLimits.perCaller`. Each *network* (an IPv4 address
+ * or an IPv6 /64, which the options call an address) also has the quota `clientLimits.perAddress`. The anonymous
+ * visitors of one network count as one client, which gets half of the network's quota.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'

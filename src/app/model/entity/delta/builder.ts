@@ -1,11 +1,11 @@
 /**
- * Derives the *delta* of a reducer that has changed a state in place. A delta has one of these forms (see format.ts):
+ * Derives the delta of a reducer that has changed a state in place. A delta has one of these forms (see format.ts):
  * - Anything but an array is simply the new value. `replacementBy` wraps a new value that may be an array.
- * - `[edit, key, delta, key, delta, …]` changes some keys of a *container*: an object, array, map or set.
+ * - `[edit, key, delta, key, delta, …]` changes some keys of a container.
  * - `[rearrange, start, length, pieces, …edits]` rebuilds a span of an array from old and new items.
  * - `[splice, start, end, inserted]` replaces a part of a string or of bytes.
  *
- * The old state no longer exists, so its values come from the *undo log* of each container that the reducer wrote to.
+ * The old state no longer exists, so its values come from the `UndoLog` of each container that the reducer wrote to.
  */
 import { isBuffer } from '../../../../client/data/buffers.js'
 import { bytesEqual } from '../../../../common/base/bytes.js'

@@ -1,7 +1,7 @@
 /**
- * A delta describes how a reducer has changed a value. Commits store deltas, so that loading an entity runs no reducer
- * (decision 0078). Unlike a JSON Patch, a delta can reach into maps and sets, move the items of an array, and replace a
- * part of a text. So a small change gives a small delta. This file is part of the stored format.
+ * Commits store deltas, so that loading an entity runs no reducer (decision 0078). Unlike a JSON Patch, a delta can
+ * reach into maps and sets, move the items of an array, and replace a part of a text. So a small change gives a small
+ * delta. This file is part of the stored format.
  */
 import { allocateLike } from '../../../../client/data/buffers.js'
 import { isBytes } from '../../../../common/base/bytes.js'

@@ -1,9 +1,8 @@
 /**
- * The *catalog* is the stored list of one entity type's indexes, which every shard of that type follows (decision
- * 0135). Each `with…` function returns a changed catalog.
+ * The catalog of one entity type's indexes (decision 0135). Each `with…` function returns a changed catalog.
  *
- * A *release* is one version of the app's code, and a *signature* is the text that identifies an index's declaration.
- * The indexes of the previous release are maintained too, so that a rollback finds them complete.
+ * An index's declaration is identified by its signature. The indexes of the previous release are maintained too, so
+ * that a rollback finds them complete.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isEqualValue } from '../values/equality.js'

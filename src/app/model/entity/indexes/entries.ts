@@ -1,5 +1,5 @@
 /**
- * Computes the index entries of one entity's state. An entity has one *entry* in an index for each distinct combination
+ * Computes the index entries of one entity's state. An entity has one entry in an index for each distinct combination
  * of the fields in `on`, so it has several if a field is in an array. Each entry also carries the fields in `include`.
  *
  * A state *fits* an index if its values can be keys and are within the limits below.

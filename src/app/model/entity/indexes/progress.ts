@@ -2,9 +2,8 @@
  * How far one shard has got with the indexes of its entity type. This is stored in the shard's record, and each `with…`
  * function returns a changed copy.
  *
- * A *build* adds the shard's existing entities to a new index, in the order of their ids. A *refresh* recomputes the
- * entries of all entities, because new code may load a stored state differently, as through a migration. The shard's
- * owner does both in the background, and *maintains* an index by updating it with each commit.
+ * A build takes the entities in the order of their ids. A refresh is needed because new code may load a stored state
+ * differently, as through a migration.
  */
 import { type IndexCatalog, isCurrentIndex } from './catalog.js'
 
@@ -26,16 +25,17 @@ export interface Build {
 /** The code that has turned stored states into the states that were indexed. */
 export interface IndexingCode {
   readonly schemaVersion: number
-  /** The number of backfills, each of which gives a new state field to the entities that were stored without it. */
+  /** How many backfills the code applies. */
   readonly backfills: number
   /**
-   * The number of a deployed host's deploy. Any other host uses its name, because any new process may have new code.
+   * A deployed host uses the generation of its deploy. A self-managed host uses its name, because any new process may
+   * have new code.
    */
   readonly release: number | string
 }
 
 export interface IndexProgress {
-  /** The revision of the catalog that the shard follows. */
+  /** The last `IndexCatalog.revision` that the shard has applied. */
   readonly revision: number
   /** Every owner maintains the indexes in `ready` and `builds`. */
   readonly ready: readonly number[]

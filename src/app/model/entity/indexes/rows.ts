@@ -5,7 +5,7 @@
  * - `readiness`: exists once a shard has added all its entities to an index.
  * - `entriesOf`: one entity's current entries in an index, from which the next change knows which rows to delete.
  *
- * Keys that begin with the same nested tuple form a *key group*, which the store never splits across ranges.
+ * Keys that begin with the same nested tuple form a key group.
  */
 import { APP_KEY_TAG, type ScannedKey } from '../../../../common/base/app-keys.js'
 import { type BoundedSpan, keyValues } from '../../../../common/base/index-keys.js'

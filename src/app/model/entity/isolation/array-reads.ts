@@ -1,7 +1,7 @@
 /**
- * Faster versions (*shortcuts*) of the array methods that read many items. User code sees an entity's state through
- * proxies, on which the built-in methods convert each index to a string and call up to two traps for it. A shortcut
- * runs on the array itself, and gets each item from `itemAt`, which wraps it as the proxy would.
+ * Shortcuts for the array methods that read many items. User code sees an entity's state through proxies, on which the
+ * built-in methods convert each index to a string and call up to two traps for it. A shortcut runs on the array itself,
+ * and gets each item from `itemAt`, which wraps it as the proxy would.
  */
 
 /** An array of a state. */

@@ -133,7 +133,7 @@ let lastRepair: Repair | null = null
 /**
  * Brings the record of the built-in objects up to date, and returns it.
  *
- * A change that is found here was not made inside `protectBuiltIns`. It may be deliberate, as when the program loads a
+ * A change that is found here was not made inside `protectPrototypes`. It may be deliberate, as when the program loads a
  * polyfill. If no asynchronous handler is running, it is accepted. Otherwise that handler may have made it, and it is
  * undone unless the new value is a function. A polyfill assigns only functions, and a caller's input can never contain
  * one.
@@ -152,7 +152,7 @@ function refresh(): BuiltIns {
  *
  * @throws HoldfastError `COMMAND_FAILED` if the code has changed a built-in object.
  */
-export function protectBuiltIns<T>(action: () => T): T {
+export function protectPrototypes<T>(action: () => T): T {
   const before = refresh()
   try {
     return action()
@@ -166,7 +166,7 @@ function expectIntact(builtIns: BuiltIns): void {
   if (name !== null) throw pollutionError(name)
 }
 
-/** The counterpart of `protectBuiltIns` for one call of an asynchronous handler. Other code runs in its pauses. */
+/** The counterpart of `protectPrototypes` for one call of an asynchronous handler. Other code runs in its pauses. */
 export class BuiltInGuard {
   readonly #repairAtStart: Repair | null
   #polluted: string | null = null

@@ -14,9 +14,8 @@ export interface DraftAccess extends StateAccess {
  * that only those parts need to be validated and stored afterwards. `usedKeys` has the indexes that were used, and
  * `undoLog` the overwritten items.
  *
- * On a proxy, the built-in `shift` would wrap, log and validate every item that it moves. Moving an item within its
- * array cannot make the state invalid, so this class moves items directly in the array, *behind the proxy* (decision
- * 0129).
+ * On a proxy, the built-in `shift` would wrap, log and validate every item that it moves. Moving an item within its array
+ * cannot make the state invalid, so this class moves items directly in the array, behind the proxy (decision 0129).
  */
 export class DraftArray extends DraftNode {
   static readonly #MOVES = new Map<string | symbol, Shortcut<DraftArray>>([

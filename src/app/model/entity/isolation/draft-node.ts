@@ -3,7 +3,7 @@ import { StateNode } from './state-proxy.js'
 
 /**
  * The proxy handler for one container of the state while a reducer runs. It logs the values that the reducer
- * overwrites, from which the stored description of the change (its delta) is derived.
+ * overwrites, from which the delta is derived.
  */
 export class DraftNode extends StateNode {
   undoLog: UndoLog | null = null

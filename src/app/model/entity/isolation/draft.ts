@@ -1,9 +1,9 @@
 /**
  * Runs a reducer on proxies of an entity's state, and validates what it has changed.
  *
- * Each container (object, array, map or set) that the reducer reaches gets a *node*: its proxy handler, which records
- * the keys that were used. A *leaf* is a date or a byte array, which is mutable but cannot have a proxy. An *alias* is
- * one object in two places of the state, which is an error because a snapshot would restore two objects.
+ * Each container that the reducer reaches gets a *node*: its proxy handler, which records the keys that were used. A
+ * *leaf* is a date or a byte array, which is mutable but cannot have a proxy. An *alias* is one object in two places of
+ * the state, which is an error because a snapshot would restore two objects.
  */
 
 import { copyBytes } from '../../../../client/data/buffers.js'

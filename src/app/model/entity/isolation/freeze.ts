@@ -9,7 +9,7 @@ import { freezeShallowly } from '../patch/read-only.js'
 import { isEqualValue, isRecord } from '../values/equality.js'
 import { cloneValue, encodeStrictly } from '../values/values.js'
 import { createObjectTags } from './object-tags.js'
-import { expectUnsharedPart, type Owner } from './shared-objects.js'
+import { expectUnsharedPart, type SharingScope } from './shared-objects.js'
 import { isObject, stateError } from './state-proxy.js'
 
 type Properties = Record<string, unknown>
@@ -63,7 +63,7 @@ export function isWriteError(error: unknown): error is TypeError {
 class Freezer {
   readonly #root: unknown
   readonly #what: string | undefined
-  readonly #owner: Owner = Symbol()
+  readonly #scope: SharingScope = Symbol()
   /** The number of byte arrays so far. If it rises while a container is copied, that container holds bytes. */
   #byteArrays = 0
 
@@ -80,7 +80,7 @@ class Freezer {
     const isImmutable = immutability.get(value)
     if (isImmutable === true) return value
     if (depth > DEPTH_MAX) throw tooDeepError()
-    if (isImmutable === undefined && this.#what !== undefined) expectUnsharedPart(this.#what, value, this.#owner)
+    if (isImmutable === undefined && this.#what !== undefined) expectUnsharedPart(this.#what, value, this.#scope)
     const byteArraysBefore = this.#byteArrays
     const copy = this.#copy(value, previous, depth + 1)
     if (copy === previous || copy instanceof Uint8Array) return copy
@@ -107,8 +107,8 @@ class Freezer {
     const isOldImmutable = previous !== null && immutability.get(previous) === true
     let isSame = previous?.length === value.length
     for (let at = 0; at < value.length; at++) {
-      // A *hole* is a missing index, and cannot be stored. Throwing at the first one also keeps this loop from running
-      // through a huge sparse array such as `new Array(1e9)`.
+      // A hole in an array cannot be stored. Throwing at the first one also keeps this loop from running through a huge
+      // sparse array such as `new Array(1e9)`.
       if (value[at] === undefined && !(at in value)) expectStorable(value, this.#root)
       const old = oldItems[at]
       const item = isOldImmutable && Object.is(value[at], old) ? old : this.visit(value[at], old, depth)

@@ -2,7 +2,7 @@ import { copyBytes } from '../../../../client/data/buffers.js'
 import { applyDelta, DeltaTag } from '../delta/format.js'
 import { valueAt } from '../delta/undo-log.js'
 import { decode } from '../values/values.js'
-import { protectBuiltIns } from './built-ins.js'
+import { protectPrototypes } from './built-ins.js'
 import { freeze, isWriteError, lend } from './freeze.js'
 import { isObject, stateError } from './state-proxy.js'
 
@@ -46,7 +46,7 @@ export class FrozenState {
     try {
       // freeze(view => Bytes cannot be frozen. `lend` copies any that the state has, so that the view cannot change
       // ours.
-      return protectBuiltIns(() => freeze(view(lend(this.#value)), previous, 'its value'))
+      return protectPrototypes(() => freeze(view(lend(this.#value)), previous, 'its value'))
     } catch (error) {
       if (!isWriteError(error)) throw error
       throw stateError(`it tried to change the state (${error.message}): only reducers may change it. Work on a copy`)

@@ -1,14 +1,14 @@
 /**
- * How the kernel runs the code of an entity type. User code runs isolated, so that a mistake in it fails the transition
+ * How a machine runs the code of an entity type. User code runs isolated, so that a mistake in it fails the transition
  * and cannot corrupt the state. The code of built-in types is trusted, and runs directly on the state.
  */
 import type { EntityDefinition } from '../definition.js'
 import type { AppLimits } from '../limits.js'
 import { decode, encodeChecked } from '../values/values.js'
-import { protectBuiltIns } from './built-ins.js'
+import { protectPrototypes } from './built-ins.js'
 import { type ReducerCost, reduce } from './draft.js'
 import { ReadOnlyAccess } from './read-only.js'
-import { expectUnshared, type Owner } from './shared-objects.js'
+import { expectUnshared, type SharingScope } from './shared-objects.js'
 
 /** The precautions that are taken around a type's handlers, reducers and migrations. */
 export interface Safeguards {
@@ -17,10 +17,10 @@ export interface Safeguards {
   /** Returns the proxies through which one handler reads the state, or null if it gets the state itself. */
   readOnlyAccess(): ReadOnlyAccess | null
   /** Throws if a value that the code hands over contains an object that another entity has used too. */
-  expectUnshared(what: string, value: unknown, owner?: Owner): void
-  /** Checks the data of an emitted event. Returns a function that gives each of its users a value that is safe to keep. */
-  acceptEvent(data: unknown, limits: AppLimits, owner: Owner): () => unknown
-  /** Runs a reducer on the state. Returns the encoded delta, or null if there is none to store. */
+  expectUnshared(what: string, value: unknown, scope?: SharingScope): void
+  /** Checks the data of an emitted event. Each call of the returned function gives a value that is safe to keep. */
+  acceptEvent(data: unknown, limits: AppLimits, scope: SharingScope): () => unknown
+  /** Runs a reducer, and calls `onNaN` if it stores NaN. Returns the encoded delta, or null if there is none to store. */
   reduce(state: object, cost: ReducerCost, reducer: (state: object) => void, onNaN?: () => void): Uint8Array | null
   /** Whether `reduce` reports every change as a delta. If not, a load runs the reducers again. */
   readonly recordsDeltas: boolean
@@ -28,13 +28,13 @@ export interface Safeguards {
 
 /** A deploy can change a user's reducers, so the log records what they did. */
 const ISOLATED: Safeguards = {
-  run: protectBuiltIns,
+  run: protectPrototypes,
   readOnlyAccess: () => new ReadOnlyAccess(),
   expectUnshared,
-  acceptEvent(data, limits, owner) {
+  acceptEvent(data, limits, scope) {
     if (data === undefined) return () => undefined
     const bytes = encodeChecked('an event', data, limits)
-    expectUnshared('an event', data, owner)
+    expectUnshared('an event', data, scope)
     return () => decode(bytes)
   },
   reduce,

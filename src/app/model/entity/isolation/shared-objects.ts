@@ -2,8 +2,8 @@
  * Detects user code that changes an object which several users share. For example, `{ ...DEFAULTS }.tags.push(tag)`
  * changes the constant `DEFAULTS.tags`, and so leaks one user's tag to all others.
  *
- * A module-level constant looks like any new object, except that it turns up again. So we keep a shallow copy (a
- * *record*) of every object that user code gives us, and refuse the object if it comes back changed (decision 0082).
+ * A module-level constant looks like any new object, except that it turns up again. So we keep a shallow copy
+ * (`ObjectRecord`) of every object that user code gives us, and refuse the object if it comes back changed (decision 0082).
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
@@ -15,13 +15,13 @@ import { isObject, stateError, targetOf } from './state-proxy.js'
  * Identifies code that works for one user: a single call of a handler, or all the tasks of one run. It may change an
  * object between two uses.
  */
-export type Owner = symbol | string
+export type SharingScope = symbol | string
 
 /** An object as it was when user code first gave it to us. */
 export interface ObjectRecord {
   readonly contents: Contents
   /** Null if nobody may change the object. */
-  owner: Owner | null
+  scope: SharingScope | null
   /**
    * Whether a change may be undone by writing `contents` back. That is safe only if the record was made before any
    * handler ran. A later record may already include some user's data, which would then stay in the object for good.
@@ -36,9 +36,9 @@ export function findRecord(object: object): ObjectRecord | undefined {
 }
 
 /** Records an object that has no record yet, and returns its contents. */
-export function addRecord(object: object, owner: Owner | null, isRestorable = false): Contents {
+export function addRecord(object: object, scope: SharingScope | null, isRestorable = false): Contents {
   const contents = contentsOf(object)
-  records.add(object, { contents, owner, isRestorable })
+  records.add(object, { contents, scope, isRestorable })
   return contents
 }
 
@@ -56,12 +56,12 @@ export function recordInitialState(value: unknown): void {
 /**
  * Checks a value that user code wants stored or sent, and records its objects. `what` names the value in the error.
  *
- * @returns Whether `owner` has changed one of the objects since it first gave them to us.
+ * @returns Whether code in `scope` has changed one of the objects since it first gave them to us.
  * @throws HoldfastError `COMMAND_FAILED` if an object has been changed since somebody else gave it to us.
  */
-export function expectUnshared(what: string, value: unknown, owner: Owner = Symbol()): boolean {
+export function expectUnshared(what: string, value: unknown, scope: SharingScope = Symbol()): boolean {
   if (!isObject(value)) return false
-  const { hasOwnChange, hasForeignChange } = findChanges(value, owner)
+  const { hasOwnChange, hasForeignChange } = findChanges(value, scope)
   if (hasForeignChange) throw changedConstantError(`${what} contains`)
   return hasOwnChange
 }
@@ -72,13 +72,13 @@ export function expectUnshared(what: string, value: unknown, owner: Owner = Symb
  *
  * @throws HoldfastError `COMMAND_FAILED` only if that object is part of an initial state, and so has been restored.
  */
-export function hasChangedSharedObject(what: string, value: object, owner: Owner): boolean {
-  const { hasForeignChange, hasRestored } = findChanges(value, owner)
+export function hasChangedSharedObject(what: string, value: object, scope: SharingScope): boolean {
+  const { hasForeignChange, hasRestored } = findChanges(value, scope)
   if (hasRestored) throw changedConstantError(`${what} contains`)
   return hasForeignChange
 }
 
-function findChanges(value: object, owner: Owner) {
+function findChanges(value: object, scope: SharingScope) {
   const pending = [value]
   let revisited: Set<object> | undefined
   let hasOwnChange = false
@@ -88,20 +88,20 @@ function findChanges(value: object, owner: Owner) {
     // The parts of a state are protected by their proxies.
     if (targetOf(object) !== undefined || !isContainer(object) || revisited?.has(object)) continue
     const record = findRecord(object)
-    const contents = record === undefined ? addRecord(object, owner) : contentsOf(object)
+    const contents = record === undefined ? addRecord(object, scope) : contentsOf(object)
     for (const inner of contents) if (isObject(inner)) pending.push(inner)
     if (record === undefined) continue
     revisited ??= new Set()
     revisited.add(object)
     if (hasContents(object, record.contents)) continue
-    if (record.owner === owner) {
+    if (record.scope === scope) {
       hasOwnChange = true
       continue
     }
     hasForeignChange = true
     // The handler that first gave us the object may still be running, and the object now holds somebody else's data.
-    // With no owner, that handler fails too when it next uses the object.
-    record.owner = null
+    // With no scope, that handler fails too when it next uses the object.
+    record.scope = null
     if (record.isRestorable) {
       restoreContents(object, record.contents)
       hasRestored = true
@@ -111,11 +111,11 @@ function findChanges(value: object, owner: Owner) {
 }
 
 /** Like `expectUnshared`, but leaves the children of a new object to the caller, which is visiting them anyway. */
-export function expectUnsharedPart(what: string, object: object, owner: Owner): void {
+export function expectUnsharedPart(what: string, object: object, scope: SharingScope): void {
   const record = findRecord(object)
   if (record === undefined) {
-    if (isContainer(object)) addRecord(object, owner)
-  } else if (record.owner !== owner && !hasContents(object, record.contents)) expectUnshared(what, object, owner)
+    if (isContainer(object)) addRecord(object, scope)
+  } else if (record.scope !== scope && !hasContents(object, record.contents)) expectUnshared(what, object, scope)
 }
 
 /** Excludes dates and bytes, which programs reuse on purpose, and objects that cannot be stored anyway. */

@@ -1,7 +1,4 @@
-/**
- * The inputs of a live state. Each present caller can hold one small input, such as the keys that are pressed. The
- * function `tick` runs many times a second, and reads the current inputs from `ctx.inputs`.
- */
+/** The inputs of a live state. Each present caller holds at most one, and a tick reads them from `ctx.inputs`. */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
 import { freeze, lend } from '../isolation/freeze.js'

@@ -1,12 +1,7 @@
 /**
  * Migrates a live state that a lower version of its entity type has stored (decision 0129).
  *
- * A live state is stored in two rows, and each has its function here:
- *
- * - The checkpoint is a recent value of the live state.
- * - The origin records the call of `live.initialState` that created the live state. It has the durable state that was
- *   passed to the call, and the value that the call returned. A later release repeats the call, and compares the two
- *   results to find the fields that it has added.
+ * The `Checkpoint` and the `LiveOrigin` each have their function here.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,9 +1,7 @@
 /**
- * An entity's *live state*, which the user's `tick` function changes many times a second, as in a game. A tick that
- * emits events also changes the durable state, in a transition.
+ * An entity's live state. A tick that emits events also changes the durable state, in a transition.
  *
- * Two rows are stored. The *checkpoint* is a recent value. The *origin* is the argument and the result of the call of
- * `live.initialState` that created the state. Later code repeats that call, to find out which fields it has added.
+ * A live state is stored as a `Checkpoint` and a `LiveOrigin`.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -54,9 +52,9 @@ export class LiveState {
   /**
    * Identifies the ticks to the check for shared objects (shared-objects.ts). That check fails if an object has changed
    * between two uses by different owners. A tick may put a part of the live state into an event, and a later tick may
-   * change it and do so again. So all ticks have one owner.
+   * change it and do so again. So all ticks have one `SharingScope`.
    */
-  readonly #owner = Symbol()
+  readonly #scope = Symbol()
 
   constructor(key: EntityKey, schemaVersion: number, { checkpoint, origin }: StoredLiveState = {}) {
     this.#key = key
@@ -81,7 +79,7 @@ export class LiveState {
     const handler = (ctx: HandlerContext) => {
       if (working === null) {
         const start = this.#start(machine, ctx.state)
-        working = new WorkingCopy(start.state, this.#owner)
+        working = new WorkingCopy(start.state, this.#scope)
         originRow = start.originRow ?? originRow
       }
       runReducer((state) => tick(Object.assign(ctx, { inputs }), state), working.root, undefined)
@@ -89,7 +87,7 @@ export class LiveState {
     }
     // If the tick throws, this stays null, and the next tick starts again from `value`.
     this.#working = null
-    const transition = machine.tick(handler, nowMs, this.#owner)
+    const transition = machine.tick(handler, nowMs, this.#scope)
     this.#working = working
     this.#otherVersionCheckpoint = undefined
     this.#uncheckedOrigin = undefined

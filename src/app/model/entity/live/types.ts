@@ -24,7 +24,10 @@ export interface Checkpoint {
   readonly state: object
 }
 
-/** A call of `live.initialState`, which a later release repeats to find its new fields. See new-fields.ts. */
+/**
+ * The argument and result of the `live.initialState` call that created a live state. After a deploy, the new code is
+ * called with the same argument. Fields that only its result has are added to the live state (new-fields.ts).
+ */
 export interface LiveOrigin {
   /** The durable state when the live state was created, migrated to the version of the checkpoint. */
   readonly durableState: unknown

@@ -4,7 +4,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
 import { messageOf, RejectedError } from '../calls/outcome.js'
 import type { EntityDefinition } from '../definition.js'
-import { protectBuiltIns } from '../isolation/built-ins.js'
+import { protectPrototypes } from '../isolation/built-ins.js'
 import { freeze, isWriteError, lend } from '../isolation/freeze.js'
 import { type EntityKey, entityName } from '../rows.js'
 import { callView, type ViewCall } from '../views/view.js'
@@ -24,7 +24,7 @@ export interface LiveViewTarget extends ViewCall {
 export function evaluateLiveView(target: LiveViewTarget, state: object, previous?: unknown): unknown {
   const view = liveViewOf(target.definition, target.view)
   try {
-    return protectBuiltIns(() => freeze(callView(view, lend(state), target), previous, 'its value'))
+    return protectPrototypes(() => freeze(callView(view, lend(state), target), previous, 'its value'))
   } catch (error) {
     if (error instanceof RejectedError || error instanceof ValidationError) throw error
     const what = `the live view ${formatArgument(target.view)} of ${entityName(target.key)}`

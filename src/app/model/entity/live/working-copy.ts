@@ -1,11 +1,11 @@
 /**
  * The mutable form of a live state, which the user's `tick` function changes in place many times a second, without
- * proxies. After each tick, `adopt` makes one *pass* over it, which validates it and takes ownership of new objects.
+ * proxies. After each tick, `adopt` makes one pass over it, which validates it and takes ownership of new objects.
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import { DEPTH_MAX, expectStorable, tooDeepError } from '../isolation/freeze.js'
 import { createObjectTags } from '../isolation/object-tags.js'
-import { changedConstantError, expectUnsharedPart, type Owner } from '../isolation/shared-objects.js'
+import { changedConstantError, expectUnsharedPart, type SharingScope } from '../isolation/shared-objects.js'
 import { isObject, stateError, targetOf } from '../isolation/state-proxy.js'
 import { cloneValue } from '../values/values.js'
 
@@ -32,7 +32,7 @@ export class WorkingCopy {
   bytesMax = 0
   /** Whether a NaN has been found in this copy. */
   hasNaN = false
-  readonly #owner: Owner
+  readonly #scope: SharingScope
   #pass = 1
   /** The value being visited, from whose root an error describes the path to a part that cannot be stored. */
   #source: object
@@ -40,8 +40,8 @@ export class WorkingCopy {
   readonly #copied = new Set<object>()
 
   /** Copies `source`, with the checks of `adopt`. */
-  constructor(source: object, owner: Owner) {
-    this.#owner = owner
+  constructor(source: object, scope: SharingScope) {
+    this.#scope = scope
     this.#source = source
     this.root = this.#visit(source, 0) as object
     this.#source = this.root
@@ -121,7 +121,7 @@ export class WorkingCopy {
     if (!Object.isFrozen(object)) {
       if (this.#copied.has(object)) throw twoPlacesError()
       this.#copied.add(object)
-      expectUnsharedPart('the live state', object, this.#owner)
+      expectUnsharedPart('the live state', object, this.#scope)
     }
     if (Array.isArray(object)) return [...object]
     if (isPlain(object)) return { ...object }

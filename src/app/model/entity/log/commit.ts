@@ -1,6 +1,6 @@
 /**
- * A *commit* is one record in an entity's log. It records one transition: its cause, and all that it did. In memory the
- * cause is a union. The stored form is flat, and only this file converts between the two (decision 0175).
+ * A commit records one transition: its cause, and all that it did. In memory the cause is a union. The stored form is
+ * flat, and only this file converts between the two (decision 0175).
  */
 
 import { assertNever } from '../../../../common/base/assert.js'

@@ -1,10 +1,9 @@
 /**
- * Turns the transitions of an entity into rows. Each transition is one commit in the entity's log, which has deltas or
- * comes with a snapshot of the whole state.
+ * Turns the transitions of an entity into rows.
  *
- * Messages that do not fit into a snapshot go into *overflow rows*. The shard has two indexes by time. The *timer
- * index* tells a new owner when an entity has work due, rounded down to a *period*. The *retention index* tells the log
- * cleaner when an entity has commits that expire.
+ * Messages that do not fit into a snapshot go into overflow rows. The shard has two indexes by time. The timer index
+ * tells a new owner when an entity has work due, rounded down to a period. The retention index tells the log cleaner
+ * when an entity has commits that expire.
  */
 
 import type { EntityDefinition } from '../definition.js'

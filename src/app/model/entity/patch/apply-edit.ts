@@ -1,6 +1,6 @@
 /**
- * An edit is the compact form of a view's change, which hosts and sockets send. It addresses the parts of an array, set,
- * map or object by position, because both ends know their order. Browsers can use this file.
+ * An edit addresses the parts of an array, set, map or object by position, because both ends know their order. Browsers
+ * can use this file.
  *
  * - Anything but an array is the new value.
  * - `['=', array]` is a new value that is an array.

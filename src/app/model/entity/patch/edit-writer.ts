@@ -1,6 +1,6 @@
 /**
- * Computes *edits*, which tell a watcher how the value of a view has changed. They are JSON text, which a server passes
- * on to its sockets without reading it. An edit addresses the *parts* (items or values) of a container by position:
+ * Computes the edits of a view. They are JSON text, which a server passes on to its sockets without reading it. An edit
+ * addresses the *parts* (items or values) of a container by position:
  * - Anything but an array is the new value, and `["=", array]` is a new array.
  * - `[position, edit, …]` edits some parts.
  * - `["r", pieces, position, edit, …]` first rearranges the parts. Two numbers in `pieces` copy a run of old parts

@@ -1,6 +1,6 @@
 /**
- * *Presence* is the set of callers who are watching an entity. It is stored in the entity's log, and changes with each
- * commit of `onConnect` or `onDisconnect`. This file has the option's internal form, and computes those changes.
+ * The set of present callers is stored in the entity's log, and changes with each commit of `onConnect` or
+ * `onDisconnect`. This file has the option's internal form, and computes those changes.
  */
 
 import { expectOptions } from '../../../../common/base/arguments.js'

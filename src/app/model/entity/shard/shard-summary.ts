@@ -1,5 +1,5 @@
 /**
- * The totals that are stored in a shard's *record*, the row that names its owner and that every batch rewrites.
+ * The totals that are stored in the shard record, which every batch rewrites.
  *
  * `StoredShardSummary` in rows.ts documents the fields.
  */

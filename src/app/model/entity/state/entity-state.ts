@@ -19,7 +19,7 @@ export interface UnmigratedState {
  * those changes final. If it fails, they have to be undone.
  */
 export class EntityState {
-  /** The state as objects. It is null while the state is *packed*, that is, kept only in `#encoded` to save memory. */
+  /** The state as objects. It is null while the state is packed into `#encoded` to save memory. */
   #decoded: unknown
   /**
    * If set, the state as it was before the current transition. Reducers do not change it, so `maybeRollBack` can return

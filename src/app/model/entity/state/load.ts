@@ -4,15 +4,12 @@
  * A commit with events has one of two forms. Usually it has deltas, which record how the reducers changed the state,
  * and can be applied without running any user code. Without deltas, as for the built-in types, its events must be
  * passed to the reducers again.
- *
- * A *backfill* is what `holdfast dev` uses instead of a migration: it copies a new field's initial value into the
- * states that were stored earlier.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { runReducer } from '../context.js'
 import { type EntityDefinition, handlerOf } from '../definition.js'
 import { applyDelta } from '../delta/format.js'
-import { protectBuiltIns } from '../isolation/built-ins.js'
+import { protectPrototypes } from '../isolation/built-ins.js'
 import type { ReducerCost } from '../isolation/draft.js'
 import { safeguardsOf } from '../isolation/safeguards.js'
 import { needsReducers, type StoredEvent } from '../log/commit.js'
@@ -80,7 +77,7 @@ export function loadState(
 
 /** Calls the type's `initialState`, and returns a checked copy of the result. */
 export function initialStateOf(definition: EntityDefinition, id: string): unknown {
-  const state = protectBuiltIns(() => definition.initialState(id))
+  const state = protectPrototypes(() => definition.initialState(id))
   return checkedCopy(definition, 'initialState', state)
 }
 

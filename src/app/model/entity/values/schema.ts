@@ -8,7 +8,7 @@ import {
   type StandardResult,
   ValidationError,
 } from '../../../../common/base/schema.js'
-import { protectBuiltIns } from '../isolation/built-ins.js'
+import { protectPrototypes } from '../isolation/built-ins.js'
 import { expectSynchronous } from './values.js'
 
 /**
@@ -23,7 +23,7 @@ export function validate(what: string, schema: Schema | undefined, value: unknow
 
 /** Like `validate`, but returns the issues instead of throwing. */
 export function validationResultOf(what: string, schema: Schema, value: unknown): StandardResult {
-  const result = protectBuiltIns(() => schema['~standard'].validate(value))
+  const result = protectPrototypes(() => schema['~standard'].validate(value))
   return expectSynchronous(`the schema of ${what}`, result) as StandardResult
 }
 

@@ -6,7 +6,7 @@
 import { type CalledEntity, outcomeOfError } from '../calls/handler-errors.js'
 import type { Outcome } from '../calls/outcome.js'
 import { handlerOf } from '../definition.js'
-import { protectBuiltIns } from '../isolation/built-ins.js'
+import { protectPrototypes } from '../isolation/built-ins.js'
 import { ReadOnlyAccess } from '../isolation/read-only.js'
 import { expectUnshared } from '../isolation/shared-objects.js'
 import { expectEntity } from '../lifecycle/existence.js'
@@ -57,7 +57,7 @@ function reportError(entity: CalledEntity, call: ViewCall, error: unknown): Outc
 
 function readThroughProxies(state: EntityState, run: (value: unknown) => unknown, limits: AppLimits): Uint8Array {
   const access = new ReadOnlyAccess()
-  const reply = protectBuiltIns(() => run(access.wrap(state.value)))
+  const reply = protectPrototypes(() => run(access.wrap(state.value)))
   access.finish()
   const outcome = encodeReply(reply, limits)
   expectUnshared('its value', reply)

@@ -1,8 +1,4 @@
-/**
- * The public types of a workflow function: its options, and the `ctx` through which it asks for steps.
- *
- * After the cluster is restored from a backup, a run repeats the steps that were lost.
- */
+/** The public types of a workflow function: its options, and the `ctx` through which it asks for steps. */
 
 import type { Transaction } from '../../../../client/transactions/types.js'
 import type { Duration } from '../../../../common/base/duration.js'

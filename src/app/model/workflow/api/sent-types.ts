@@ -2,8 +2,8 @@
  * The types of what callers send to a run. Where a schema has a default or a transform, they differ from the parsed
  * values that the workflow receives.
  *
- * For example, with `z.string().transform(Number)` the *accepted* type is `string`, and the *parsed* type is `number`.
- * A type parameter is `unknown` if there is no schema to infer it from, which `unknown extends T` detects.
+ * For example, with `z.string().transform(Number)` the accepted type is `string`, and the parsed type is `number`. A
+ * type parameter is `unknown` if there is no schema to infer it from, which `unknown extends T` detects.
  */
 import type { Accepting, Schema } from '../../../../common/base/schema.js'
 

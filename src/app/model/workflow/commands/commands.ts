@@ -124,7 +124,6 @@ export function start(
   if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
   const traceparent = HandlerContext.traceparentOf(ctx)
   const sender = HandlerContext.senderOf(ctx)
-  // The cause is the hash from which the run's idempotency keys derive.
   const cause = runCauseOf(sender, ctx.state as RunEntityState, {
     input,
     fairnessKey,

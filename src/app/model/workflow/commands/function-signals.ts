@@ -1,7 +1,6 @@
 /**
- * Admits signals and updates to the *inbox* of a workflow function, the queue in which they stay until the function
- * reads them. A *question* is the id of one wait: a signal that names it can answer only that wait, and not a later one
- * with the same name.
+ * Admits signals and updates to the inbox of a workflow function. A *question* is the id of one wait: a signal that
+ * names it can answer only that wait, and not a later one with the same name.
  */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'

@@ -1,12 +1,9 @@
 /**
  * Works out what the restart of a workflow function takes back (decision 0083). A restart is like a reset in Temporal.
  *
- * Besides asking for new steps, a turn can end open ones: it *cancels* those that have lost a race, and *closes* the
- * waits that it no longer needs, such as a condition that now holds.
- *
- * A restart *withdraws* the turn in which the function asked for the named step, and all later turns, along with the
- * steps that they asked for. All other steps are *kept*. Say that turn 1 asks for A, and turn 2 receives the result of
- * A and asks for B. A restart from B withdraws turn 2 and B. A is kept, and its result is *redelivered*.
+ * A restart withdraws the turn in which the function asked for the named step, and all later turns, along with the
+ * steps that they asked for. All other steps are kept. Say that turn 1 asks for A, and turn 2 receives the result of A
+ * and asks for B. A restart from B withdraws turn 2 and B. A is kept, and its result is redelivered.
  *
  * Commands are synchronous and cannot read the journal, so the caller makes this plan. The run accepts it only if its
  * journal has not changed since.
@@ -29,9 +26,9 @@ export interface RestartPlan {
   /** The step that the operator has named, if any, and the step after which the function asked for it. */
   readonly step?: string
   readonly askedAfter?: string
-  /** The first turn is not withdrawn. */
+  /** Whether the turn that started the function is kept. */
   readonly keepsFirstTurn: boolean
-  /** The index of the first withdrawn turn, and the number of the first withdrawn step. */
+  /** The journal index of the first withdrawn turn, and the number of the first withdrawn step. */
   readonly firstEntry: number
   readonly firstNumber: number
   /** The outcomes of kept steps that withdrawn turns have received, and that the function must receive again. */
@@ -49,8 +46,8 @@ export interface RestartPlan {
   /** The signals and updates that withdrawn steps have received. The restart forgets them, and lists them as discarded. */
   readonly discarded: DiscardedSignals
   /**
-   * The first of those steps, for which the restart needs `force`. A wait that the operator has named does not count,
-   * because the purpose of such a restart is to get another signal.
+   * The first step that has received one of the `discarded`. The restart then needs `force`. A wait that the operator
+   * has named does not count, because the purpose of such a restart is to get another signal.
    */
   readonly firstForgotten: string | undefined
 }
@@ -66,15 +63,15 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   const withdrawnSteps = new Map(
     withdrawnTurns.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)),
   )
-  // The function opens the steps that listen for its handlers again by itself.
+  // The function reopens its listeners by itself.
   const listeners = new Set(turns.flatMap(([, { steps }]) => steps.filter(isListener).map(({ name }) => name)))
   const mustBeReopened = (name: string) => !withdrawnSteps.has(name) && !listeners.has(name)
   for (const [, turn] of withdrawnTurns.slice(1)) expectNoKeptStepEnded(turn, mustBeReopened)
   const refused = new Set(withdrawnTurns.flatMap(([, { rejects = [] }]) => rejects))
   expectNoRefusedUpdateKept(turns.slice(0, position), refused)
   // The turn that asked for the named step may have asked for others, which are withdrawn with it.
-  const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
-  besideStep.delete(step!)
+  const siblings = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
+  siblings.delete(step!)
 
   // A withdrawn step is either still in the run's state, or has its number in the turn that received its outcome.
   const withdrawnNumbers = allSteps(run).flatMap(({ name, number }) => (withdrawnSteps.has(name) ? [number] : []))
@@ -95,7 +92,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     }
     withdrawnNumbers.push(number)
     const hadNoEffect = (error ?? cancelled)?.mayHaveBeenApplied === false
-    if (!hadNoEffect && needsForce(run, withdrawnStep, besideStep.has(name))) repeated.push(name)
+    if (!hadNoEffect && needsForce(run, withdrawnStep, siblings.has(name))) repeated.push(name)
     if (hasOutput) writers.push(name)
   }
 
@@ -151,16 +148,16 @@ function forgottenSignalsOf(
  *
  * - A wait has no effect, so it never needs that.
  * - A command, a child or a transaction always needs it, because it otherwise happens exactly once.
- * - A task or an inline step may run more than once anyway, and needs it only if it `isBesideStep`. Say that one turn
- *   asked for A and B, and the operator restarts from A. B then runs again too, which the operator may not expect.
+ * - A task or an inline step may run more than once anyway, and needs it only if it `isSibling` of the named step. Say that
+ *   one turn asked for A and B, and the operator restarts from A. B then runs again too, which the operator may not expect.
  * - In a diverged run, every step with an effect needs it. There the operator wants the run to go on, and not its work to
  *   be repeated: a payment whose step was only renamed would be made twice.
  */
-export function needsForce(run: FunctionRun, step: JournalStep | StepSpec, isBesideStep: boolean): boolean {
+export function needsForce(run: FunctionRun, step: JournalStep | StepSpec, isSibling: boolean): boolean {
   const { type, isTransaction } = step
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
   if (run.function.hasDiverged) return true
-  return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
+  return isSibling || isTransaction === true || (type !== 'task' && type !== 'step')
 }
 
 /**
@@ -198,7 +195,7 @@ function expectNoRefusedUpdateKept(kept: ReturnType<typeof validTurns>, refused:
   throw rejection('INVALID_STATE', `${problem}; restart from ${from}`)
 }
 
-/** A later turn without an outcome has run no code, so there is nothing to restart in it. */
+/** Skips the turns that have only changed listeners. They have run no code, so there is nothing to restart in them. */
 function asksFor(turn: StoredTurn, step: string, position: number): boolean {
   return (position === 0 || turn.outcome !== undefined) && stepsOf(turn).some(({ name }) => name === step)
 }

@@ -142,12 +142,12 @@ function expectLossKept({ name, lostRace }: ActionStep, { firstEntry }: RestartP
 
 function expectNoRepeatedEffect(run: FunctionRun, plan: RestartPlan, withdrawn: readonly StepState[]): void {
   const { step: named, askedAfter, repeated } = plan
-  // A step is *beside* the one that the operator has named if the same turn asked for both. Each turn receives one
+  // A step is a sibling of the one that the operator has named if the same turn asked for both. Each turn receives one
   // outcome, so that is the case if both were asked for after the same step.
-  const isBesideStep = (step: StepState) =>
+  const isSibling = (step: StepState) =>
     named !== undefined && step.name !== named && step.asked?.after === (askedAfter ?? null)
   const repeatedInState = withdrawn.filter(
-    (step) => mayHaveHadEffect(step) && needsForce(run, step.spec, isBesideStep(step)),
+    (step) => mayHaveHadEffect(step) && needsForce(run, step.spec, isSibling(step)),
   )
   const names = [...new Set([...repeated, ...repeatedInState.map(({ name }) => name)])]
   if (names.length === 0) return

@@ -3,9 +3,8 @@
  * commands are built in, and call the user's code only to build the graph of a new run and to validate what callers
  * send.
  *
- * Every run has a graph, the list of its steps. The graph of a workflow function has a single task, the function
- * itself. A root run is started by a caller, and a child by another run, whose pins name the versions of the code that
- * the child must use.
+ * Every run has a graph. The graph of a workflow function has a single task, the function itself. A root run is started
+ * by a caller, and a child by another run, whose pins name the versions of the code that the child must use.
  */
 
 import {
@@ -26,7 +25,7 @@ import {
   retentionMs,
   workflowsIn,
 } from '../../entity/definition.js'
-import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
+import { protectPrototypes } from '../../entity/isolation/built-ins.js'
 import type { PendingMessage } from '../../entity/rows.js'
 import { validate } from '../../entity/values/schema.js'
 import { decode } from '../../entity/values/values.js'
@@ -387,7 +386,7 @@ function parseForRun(ctx: RunContext, schemas: RunSchemas | undefined, message: 
 
 /** Calls the function that a workflow has as its `limit` option. */
 function chosenLimits(choose: (input: unknown) => unknown, input: unknown): readonly LimitSpec[] | undefined {
-  const chosen = protectBuiltIns(() => choose(copyOf('the input', input)))
+  const chosen = protectPrototypes(() => choose(copyOf('the input', input)))
   if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
   // Keep a later rejection of that promise from ending the process as an unhandled one.
   void (chosen as PromiseLike<unknown>).then(undefined, () => {})

@@ -1,8 +1,8 @@
 /**
  * Brings a run's timer and outbox in line with its state, in the same commit that changes the state.
  *
- * Reducers only change the state. The *effects* that follow from it are derived here: messages to entities, children
- * and the parent, requests for permits, and the time at which the run must wake up. A run has one entity timer, 'due',
+ * Reducers only change the state. The effects that follow from it are derived here: messages to entities, children and
+ * the parent, requests for permits, and the time at which the run must wake up. A run has one entity timer, 'due',
  * which is set to the earliest of its deadlines.
  */
 

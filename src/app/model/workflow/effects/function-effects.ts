@@ -2,8 +2,8 @@
  * The rows and events that follow from the state of a function's run, in the same commit that changes the state. Above
  * all, results and failures that the function has yet to receive are spilled to rows of their own.
  *
- * The effects also write intent rows: a step of `ctx.transaction` can commit only while its intent row exists. They put
- * new warnings into the history, and start the next round of a function that has continued as new.
+ * The effects also write intent rows, put new warnings into the history, and start the next round of a function that
+ * has continued as new.
  */
 
 import { HandlerContext } from '../../entity/context.js'

@@ -2,12 +2,8 @@
  * Lets a run find out for certain whether a step of `ctx.transaction` has committed (decision 0093). This is the side
  * of the host that owns the run; a worker runs the transaction.
  *
- * A transaction step has an *intent row* exactly while it is running. The user's transaction commits only if that row
- * exists, and puts its result into a *result row*. An attempt that ends without a result leaves the step *in doubt*.
- * Its intent row is deleted by then, so nothing can commit any more, and the result row tells whether something has.
- *
- * A step's `intent` says which rows it has: 'open' with the intent row, 'closed' with at most the result row, and
- * 'none' with neither.
+ * A transaction step has an intent row exactly while it is running. So by the time that the step is in doubt, nothing
+ * can commit any more, and the result row tells whether something has.
  */
 import { HandlerContext } from '../../entity/context.js'
 import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'

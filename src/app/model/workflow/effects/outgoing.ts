@@ -214,8 +214,8 @@ function pinsOf(run: RunState, { spec, children }: ChildrenStep): VersionPins {
 }
 
 /**
- * Sends *orders* to open children: messages that tell them to retry or to stop. If both are waiting to be sent, the
- * retries go first, because they were given first.
+ * Orders open children to retry or to stop. If both are waiting to be sent, the retries go first, because they were
+ * given first.
  */
 function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, step: ChildrenStep): boolean {
   const { sender } = room

@@ -1,7 +1,6 @@
 /**
- * Decides whose chunks belong to a run's output, the stream that its steps write for `run.output()` (decision 0092). A
- * step's handler may be called several times, because of retries and failovers, and readers must not get a mixture of
- * those calls.
+ * Decides whose chunks belong to a run's output (decision 0092). A step's handler may be called several times, because
+ * of retries and failovers, and readers must not get a mixture of those calls.
  *
  * The chunks are rows beside the run's log. The state only names each step's writer. When the writer changes, the
  * stream gets a reset.

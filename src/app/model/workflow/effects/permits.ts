@@ -6,8 +6,7 @@
  * ending an attempt can forget to release its permits.
  *
  * A limiter answers `acquire` with a grant or with a position in its queue. A queued request is granted later, with the
- * command `permitGranted`. A `Holder` is the number of a step, or `WHOLE_RUN`. A *tag* names a permit in these
- * messages.
+ * command `permitGranted`. A *tag* names a permit in these messages.
  */
 
 import type { Outcome } from '../../entity/calls/outcome.js'

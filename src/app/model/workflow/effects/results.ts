@@ -75,8 +75,8 @@ export function journalOf(ctx: RunContext, run: FunctionRun): JournalId {
 }
 
 /**
- * Whether a result goes into a row of the journal. It stays in the state if a compensation (a step that undoes this
- * one) will need it, or if it belongs to a map, which collects its results there.
+ * Whether a result goes into a row of the journal. It stays in the state if a compensation will need it, or if it
+ * belongs to a map, which collects its results there.
  */
 function getsRow(run: RunState, step: ActionStep, bytes: number): boolean {
   if (!isFunctionRun(run) || run.stop !== undefined || step.spec.compensates !== undefined) return false

@@ -1,5 +1,5 @@
 /**
- * Lets `instanceof` recognize an error that was stored, and then *rebuilt* in another process (decision 0124).
+ * Lets `instanceof` recognize an error that was stored, and then rebuilt in another process (decision 0124).
  *
  * Only the names of the error's classes are stored, such as `['CardError', 'PaymentError']`. A rebuilt error gets the
  * prototype of the nearest class that this file knows. A user's class cannot be looked up by its name, so this file

@@ -1,7 +1,6 @@
 /**
  * Converts a thrown value into a `TaskFailure`, the form in which a run stores it. Also converts a `TaskFailure` into a
- * `StepError`, the form in which it is passed on. The *members* of an error are those in its `errors`, as of an
- * `AggregateError`.
+ * `StepError`, the form in which it is passed on. An error's members are its `errors`, as in an `AggregateError`.
  */
 
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/calls/error-tree.js'
@@ -17,10 +16,7 @@ export const NO_STEP = ''
 const LENGTH_MAX = { name: 100, message: 1_000, stack: 2_000 }
 /** An error can have many members, and all must fit into the room that a run has for failures. */
 const MEMBER_LENGTH_MAX = { name: 50, message: 200, stack: 300 }
-/**
- * A run has a fixed room for whole failures. When it is full, `shrinkFailure` cuts further ones to equal shares of
- * this.
- */
+/** Once a run has no room for more whole failures, each step gets an equal share of this budget for a shrunk one. */
 const SHRUNK_TOTAL_MAX = { bytes: 128 * 1024, messageLength: 30_000 }
 
 /** Converts any thrown value to a record of bounded size, which is safe to store. */
@@ -62,8 +58,8 @@ export function fromStepError({ step: _step, ownMessage, ...failure }: StepError
  * failed at once. It returns the first of three forms that fits, none of which has stacks:
  * - `whole`: everything else.
  * - `outline`: without fields, cause, members and thrown value. It lists the names of what is missing.
- * - `minimal`: also without that list and the names of classes and markers. The name, the code and the start of the
- *   message always stay.
+ * - `minimal`: also without that list and `classes` and `markers`. The name, the code and the start of the message
+ *   always stay.
  */
 export function shrinkFailure(failure: TaskFailure, steps: number): TaskFailure {
   const whole = withoutStacks(failure)

@@ -16,8 +16,8 @@ import {
 import { parseDeadline } from '../../../../common/base/deadline.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../../entity/definition.js'
-import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
-import { expectUnshared, type Owner } from '../../entity/isolation/shared-objects.js'
+import { protectPrototypes } from '../../entity/isolation/built-ins.js'
+import { expectUnshared, type SharingScope } from '../../entity/isolation/shared-objects.js'
 import { decode } from '../../entity/values/values.js'
 import type { CompensationOptions, MapOptions, WaitForSignalOptions } from '../api/builder-types.js'
 import { expectLabels } from '../api/labels.js'
@@ -88,7 +88,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     )
   }
   // Identifies this build to `expectUnshared`, which rejects an object that holds the changes of another run.
-  const owner = Symbol()
+  const scope = Symbol()
   let copiedBytes = 0
   const onCopied = (bytes: number) => {
     copiedBytes += bytes
@@ -97,7 +97,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
   const inputOf = (value: unknown): StepInput =>
     value instanceof Ref
       ? edgeOf(value)
-      : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner, onCopied) }
+      : { value: copyIntoRun('a value in the graph', withoutRefs(value), scope, onCopied) }
   let hasReturned = false
   const add: AddStep = (spec, ...inputs) => {
     if (hasReturned) throw invalid('the builder was used after its function returned; add all steps at once')
@@ -126,7 +126,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       return compensationBuilder(add, { step: nodes[compensates]!, compensates, options })
     },
   })
-  const returned = protectBuiltIns(() => build(builder, input))
+  const returned = protectPrototypes(() => build(builder, input))
   hasReturned = true
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
     // Keep a later rejection of that promise from ending the process as an unhandled one.
@@ -142,11 +142,16 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
  *
  * @throws HoldfastError if the value cannot be stored, or holds the changes of another run.
  */
-export function copyIntoRun(what: string, value: unknown, owner?: Owner, onCopied?: (bytes: number) => void): unknown {
+export function copyIntoRun(
+  what: string,
+  value: unknown,
+  scope?: SharingScope,
+  onCopied?: (bytes: number) => void,
+): unknown {
   if (typeof value !== 'object') return value
   const bytes = encodeRunValue(what, value, COLLECTED_BYTES_MAX)
   onCopied?.(bytes.length)
-  expectUnshared(what, value, owner)
+  expectUnshared(what, value, scope)
   return decode(bytes)
 }
 

@@ -1,9 +1,4 @@
-/**
- * The stored form of a run's graph, and its validation.
- *
- * A *graph* lists the steps of a run, with their inputs. An input is a plain value, or an *edge* to the step that
- * supplies the value.
- */
+/** The stored form of a run's graph, and its validation. */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { expectName } from '../../entity/definition.js'
@@ -79,10 +74,7 @@ export interface StepSpec {
    * zeros are left out. The maps of graphs, and those that 0.4.0 has stored, lack it.
    */
   readonly earlierOccurrences?: readonly number[]
-  /**
-   * Set for a *compensation*, a step that undoes another step and starts only if the run fails or is cancelled. This is
-   * the index of the step that it undoes.
-   */
+  /** For a compensation, the index of the step that it undoes. */
   readonly compensates?: number
   /** The concurrency and rate limits that must admit each attempt. */
   readonly limits?: readonly LimitSpec[]

@@ -24,7 +24,7 @@ import { recordReplayByJob } from './replay-results.js'
 import { appendEntries, recordTurns } from './turns.js'
 
 /**
- * Decides whether a report is new, repeats one that is recorded, or is *fenced*: sent by a job that may not write.
+ * Decides whether a report is new, repeats one that is recorded, or is fenced because its job may not write.
  *
  * Only one job at a time may append to the journal. A job gets that right when its first report is accepted, and is
  * then recognized by its host and `serial`, which tells the calls on that host apart. `sequence` numbers its reports.

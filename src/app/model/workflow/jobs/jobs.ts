@@ -2,8 +2,7 @@
  * Turns the reports of workers into events of a run. After a failover, several workers may be running copies of the
  * same job, and only one result is accepted.
  *
- * A *notice* is a report that leaves its job open. The run also records late results, because their effects may need
- * undoing.
+ * The run also records late results, because their effects may need undoing.
  */
 
 import { assertNever } from '../../../../common/base/assert.js'
@@ -28,16 +27,13 @@ import type { AttemptFailure } from '../steps/errors.js'
 /** A task is stuck once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
 
-/**
- * Identifies a *job* within a run: one attempt of a task on a worker, or one stretch of a workflow function's work
- * there. `startedAt` distinguishes the run from deleted earlier runs with the same id.
- */
+/** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
 export interface JobId {
   readonly startedAt: number
   readonly node: number
   /** Counts the attempts of the step `node`. */
   readonly jobNumber: number
-  /** Changes when an operator restarts the step. */
+  /** The step's restart number. */
   readonly execution: number
 }
 
@@ -53,13 +49,13 @@ export type JobOutcome = (
   | ({ readonly type: 'late' } & LateResult)
   /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
   | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
-  /** The job is about to start as its worker's only suspect. */
+  /** The job is about to start as its worker's only suspect, so it is blamed if that worker crashes. */
   | { readonly type: 'suspected' }
   /** The handler has begun. Only a task with a rate limit reports this. */
   | { readonly type: 'started' }
   /** The handler is still running, long after its attempt has failed. */
   | { readonly type: 'overdue' }
-  /** The report only carries a checkpoint or output. */
+  /** The report only carries progress or output. */
   | { readonly type: 'progressed' }
   /** The worker has aborted the job in order to shut down. */
   | { readonly type: 'interrupted' }
@@ -111,8 +107,8 @@ export function isSuspect({ losses }: WorkerStep): boolean {
 }
 
 /**
- * Whether a suspect may run at the same time as other suspects. It must run alone once it has been lost while it was
- * the only suspect (`crashes`), or has been lost twice more since it became a suspect.
+ * Whether a suspect may run at the same time as other suspects. It must run alone once it has been blamed for a crash,
+ * or has been lost twice more since it became a suspect.
  */
 export function mayJoinSuspects(step: WorkerStep): boolean {
   return isSuspect(step) && step.crashes === 0 && step.losses < 2 * LOSSES_UNTIL_SUSPECT
@@ -162,7 +158,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
   const step = workerStepAt(run, jobId.node)
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   withEffects(ctx, () => {
-    // Reports are retried independently, so an older checkpoint can arrive after a newer one.
+    // Reports are retried independently, so an older progress value can arrive after a newer one.
     const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (step.progress?.at ?? 0))
     if (isNewer && roomError(run, step, progress.bytes) === null)
       ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
@@ -221,8 +217,8 @@ function recordOutcome(ctx: RunContext, step: WorkerStep, report: JobReport): vo
       if (sizeError === null) {
         // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
         const event = Object.assign(baseEvent, placeResult(ctx, step, outcome))
-        // `resultId` tells a second success from a repeated report of the first. Only an uncertain step, which has had
-        // an attempt without a known outcome, can succeed twice. So other steps do not store the id.
+        // `resultId` tells a second success from a repeated report of the first. Only an uncertain step can succeed
+        // twice. So other steps do not store the id.
         return ctx.emit('completed', step.isUncertain ? { ...event, resultId } : event)
       }
       const error = `${sizeError.code}: ${sizeError.message}`

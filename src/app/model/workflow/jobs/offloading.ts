@@ -1,10 +1,9 @@
 /**
- * Decides which values to *offload*: to move from a run's state to the *bucket*, the store for large values, and to
- * replace with a reference (`LargeValue`). Otherwise results that are small enough by themselves could add up to more
- * than a run holds.
+ * Decides which values to offload from a run's state to the bucket. Otherwise results that are small enough by
+ * themselves could add up to more than a run holds.
  *
  * The run's host asks `stepToOffload`, writes the value of `offloadOf` to the bucket, and calls `recordOffload` if the
- * value `isStillHeld`. A map that is still running offloads the results that it has so far as a *page*, which links to
+ * value `isStillHeld`. A map that is still running offloads the results that it has so far as a page, which links to
  * the previous page.
  */
 import { isEqualValue } from '../../entity/values/equality.js'

@@ -2,9 +2,9 @@
  * Records what a replay with the current code has found out about a run (decision 0188).
  *
  * After a change of code, the owner of a shard has each open run replayed without waking it. Most runs are unaffected,
- * and need no commit. A run that the code cannot replay has *diverged*. Its function is marked as stuck, like one that
- * has woken up and failed, until a later replay succeeds. An *old patch* is a name for which `ctx.patched` has returned
- * false, so that the run depends on the code from before that patch.
+ * and need no commit. A function that diverges is marked as stuck, like one that has woken up and failed, until a later
+ * replay succeeds. An *old patch* is a name for which `ctx.patched` has returned false, so that the run depends on the
+ * code from before that patch.
  */
 import { isEqualValue } from '../../entity/values/equality.js'
 import type { TaskFailure } from '../api/types.js'

@@ -2,8 +2,8 @@
  * Advances the run of a workflow function. Each round goes through three phases (decision 0121):
  *
  * - `active`: the function runs.
- * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a
- *   timeout or a failure it is unwinding. After a return, its handlers and the losers of its races finish.
+ * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout or
+ *   a failure it is unwinding. After a return, its signal handlers and the losing branches of its races finish.
  * - `closed`: it takes no more turns. The run stops and compensates, or waits for the steps that still do work.
  */
 
@@ -22,10 +22,10 @@ import {
   cancelStep,
   closeStep,
   collectOutcome,
+  forgetLostJob,
   functionSteps,
   hasWork,
   isBroken,
-  loseJob,
   warn,
 } from '../steps/function-steps.js'
 import { openStatusOf } from '../steps/stuck.js'
@@ -35,7 +35,7 @@ import { advanceLoserCompensations } from './race-losers.js'
 import { stop } from './stop.js'
 
 const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
-/** A function that goes on catching its cancellation is given up after this many steps. */
+/** A function that goes on catching its cancellation is given up once it has asked for this many more steps. */
 export const REFUSALS_MAX = 1_000
 /**
  * A run has at most this many active inline steps, and as many active transactions. Further ones stay pending. There
@@ -44,14 +44,11 @@ export const REFUSALS_MAX = 1_000
  */
 const ACTIVE_INLINE_MAX = 100
 
-/**
- * Derives the consequences of an event: moves the steps on, changes the phase, and starts a job if the function has
- * work.
- */
+/** Derives the consequences of an event: advances the steps, changes the phase, and starts a job if the function has work. */
 export function advanceFunction(run: FunctionRun, at: number): void {
   const state = run.function
   const mainStep = mainStepOf(run)
-  if (mainStep.status !== 'running') loseJob(run, at)
+  if (mainStep.status !== 'running') forgetLostJob(run, at)
   advanceSteps(run, at)
   advanceInbox(run, at)
   if (state.phase.name === 'cleanup') maybeEndCleanup(run, at)
@@ -64,7 +61,7 @@ export function advanceFunction(run: FunctionRun, at: number): void {
   setRunStatus(run, openStatusOf(run), at)
 }
 
-/** Cancels the function's steps, so that its `catch` and `finally` blocks run. The first reason stands. */
+/** Cancels the function's steps, so that its `catch` and `finally` blocks run. Only the first call has an effect. */
 export function beginUnwinding(run: FunctionRun, reason: Stop, at: number): void {
   if (run.function.unwinding !== undefined) return
   run.function.unwinding = reason
@@ -104,7 +101,7 @@ export function remainingSteps(run: FunctionRun): number {
   return index.total('unsettled') - functionItself + index.size('loserCompensations')
 }
 
-/** Moves on the steps on the index's agenda, and then starts the queued inline steps. */
+/** Advances each step on the agenda, and then starts the queued inline steps. */
 function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
   const willContinue = ending?.type === 'continued' && unwinding === undefined
@@ -125,7 +122,7 @@ function advanceSteps(run: FunctionRun, at: number): void {
 }
 
 /**
- * Whether a function that has ended gives up this step. It always gives up a handler.
+ * Whether a function that has ended gives up this step. It always gives up a listener.
  *
  * It gives up a wait for a signal only if it continues as new. The input of the next round is decided by then, so
  * whatever this round did with a further signal would be lost. The signal stays in the inbox for the next round
@@ -155,7 +152,7 @@ function holdBackLimitedSteps(run: FunctionRun, at: number): void {
   for (const step of [...index.members('runningInline'), ...index.members('waitingForPermit')]) {
     if (step.spec.type !== 'step' || step.spec.limits === undefined) continue
     // A step that is still 'running' here has not really begun, so it must not count toward a rate. If the last job
-    // ended normally, it has reported every attempt that it started. If it was lost, `loseJob` has already taken its
+    // ended normally, it has reported every attempt that it started. If it was lost, `forgetLostJob` has already taken its
     // attempts out of 'running'.
     if (step.status === 'running') setMayHaveStarted(run, step.number, false)
     setStatus(step, 'pending', at)

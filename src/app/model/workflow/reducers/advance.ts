@@ -1,8 +1,8 @@
 /**
  * Derives all consequences of an event: which steps start or are skipped, and the status of the run.
  *
- * This file advances graphs, and passes functions and stopping runs on. It looks only at the steps on the index's
- * agenda.
+ * This file advances graphs, and delegates to `advanceFunction` and `stop` for functions and stopping runs. It looks
+ * only at the steps on the index's agenda.
  */
 
 import { type Edge, isEdge, type StepInput } from '../graphs/graph.js'

@@ -1,8 +1,7 @@
 /**
  * The events that only the runs of workflow functions have. Most of them come from the reports of the function's job.
  *
- * In these events, `entries` is the length of the journal. Each reducer changes the run's state, and `advance` then
- * derives the consequences, such as which steps start.
+ * In these events, `entries` is the length of the journal.
  */
 
 import type { StepSpec } from '../graphs/graph.js'

@@ -1,7 +1,4 @@
-/**
- * The events of a run that concern its output, the stream of chunks that its steps write for `run.output()`.
- * effects/output.ts decides when they are emitted.
- */
+/** The events of a run that concern its output. effects/output.ts decides when they are emitted. */
 
 import type { OutputContent } from '../rows/output-rows.js'
 import { type RunEntityState, type RunState, startedRun, workerStepAt } from '../state/run.js'

@@ -1,6 +1,5 @@
 /**
- * The events that track the permits of a run. A step or a run with a limit needs a permit from that limit's entity
- * before it may start. effects/permits.ts requests and releases them.
+ * The events that track the permits of a run. effects/permits.ts requests and releases them.
  *
  * A permit is requested, perhaps queued, and then granted. Work that has all its permits is *admitted*, and may start
  * from then on. The permit is *used* once the work is known to have begun, and is finally released.

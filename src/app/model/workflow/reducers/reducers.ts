@@ -43,7 +43,7 @@ import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
 import { stop } from './stop.js'
 
-/** A *late result* is the success of a handler whose result the run could not use, for example after a timeout. */
+/** Records a late result. */
 interface LateResultEvent extends StepEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
   readonly execution: number
   readonly value?: unknown

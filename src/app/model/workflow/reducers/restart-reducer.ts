@@ -139,8 +139,8 @@ function reopenStep(step: StepState, at: number): void {
   const { spec, startedAt = at } = step
   touch(step)
   delete step.delivery
-  // An action (a step that does work) keeps its status, because it must not run a second time. So does a step whose
-  // outcome is in the journal. For these, clearing `delivery` is enough. Any other step is a wait, and waits again.
+  // An action keeps its status, because it must not run a second time. So does a step whose outcome is in the journal.
+  // For these, clearing `delivery` is enough. Any other step is a wait, and waits again.
   if (isAction(spec) || step.outcomeEntry !== undefined) return
   setStatus(step, 'pending', at)
   if (spec.ms !== undefined) step.dueAt = Math.max(at, dueTimeOf(spec, startedAt))

@@ -1,11 +1,10 @@
 /**
- * A run that fails or is cancelled *stops* (decision 0063). It first waits until none of its *forward* steps, the
+ * Stops a run that fails or is cancelled (decision 0063). It first waits until none of its *forward* steps, the
  * ordinary ones, is running, so that a refund cannot overtake its charge. It then runs its compensations. They run one
  * at a time, starting with the last step's.
  *
  * A child that is stuck in its own compensations holds back only the compensations of the step that started it
- * (decision 0088). The others *overtake* those. A compensation is *untouched* until it is started or left to an
- * operator.
+ * (decision 0088). The others overtake those. A compensation is *untouched* until it is started or left to an operator.
  */
 
 import { allSteps, isFunctionRun, mainStepOf, type RunState, type Stop, setRunStatus, undoneBy } from '../state/run.js'
@@ -17,7 +16,7 @@ import { resetAction, startAction, stopStep } from '../steps/action.js'
 import { advanceChildren, reopenItems, stopChildren } from '../steps/children.js'
 import { compensationsOf, decide } from '../steps/compensation.js'
 import { awaitDecision } from '../steps/errors.js'
-import { loseJob } from '../steps/function-steps.js'
+import { forgetLostJob } from '../steps/function-steps.js'
 import { forwardSteps, isStuckUndoing, openStatusOf } from '../steps/stuck.js'
 
 export function stop(run: RunState, reason: Stop, at: number): void {
@@ -37,7 +36,7 @@ export function stop(run: RunState, reason: Stop, at: number): void {
 /** Takes a stopping run as far as it can go: it ends the steps, runs the compensations, and then ends the run. */
 export function advanceStop(run: RunState, reason: Stop, at: number): void {
   const index = indexOf(run)
-  if (isFunctionRun(run) && mainStepOf(run).status !== 'running') loseJob(run, at)
+  if (isFunctionRun(run) && mainStepOf(run).status !== 'running') forgetLostJob(run, at)
   for (const step of index.agenda()) if (isForwardStep(step)) stopStep(run, step, at)
   // These steps wait only for children that are stuck in their own compensations, so they can have no further effect.
   const undoing = index.members('mayNeedRepair').filter((step) => isForwardStep(step) && isStuckUndoing(step))

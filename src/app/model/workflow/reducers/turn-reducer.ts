@@ -1,9 +1,4 @@
-/**
- * Applies one turn of a workflow function to the state of its run. In that turn, the function may ask for new steps,
- * cancel others, or end.
- *
- * The function *closes* a wait when it ends the wait by itself, as when a condition holds.
- */
+/** Applies one turn of a workflow function to the state of its run. */
 
 import { roundCauseOf } from '../state/causes.js'
 import { type FunctionRun, type FunctionState, mainStepOf, stepAt, undoneBy } from '../state/run.js'

@@ -14,10 +14,7 @@ import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
 export const ROUND_STEPS_MAX = 10_000
 export const ROUND_BYTES_MAX = 64 * 1024 * 1024
 
-/**
- * Identifies a *journal*: the list of the committed turns of one round, from which the function is replayed.
- * `startedAt` distinguishes the run from deleted earlier runs with the same id.
- */
+/** Identifies the journal of one round. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
 export interface JournalId {
   readonly run: EntityKey
   readonly startedAt: number
@@ -39,10 +36,7 @@ export interface StoredOutcome extends JournalOutcome {
 /** The short form of the commonest step: an inline step (`ctx.step`) whose first attempt has succeeded. */
 export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAfter: string | null]
 
-/**
- * In a *turn*, a workflow function receives the outcome of one step, and runs until it has to wait again. This is what
- * the journal keeps of it.
- */
+/** What the journal keeps of a turn. */
 export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
   /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */

@@ -4,8 +4,8 @@
  * value.
  *
  * The key of a value is a *scope*, which says who has made it, followed by the hash of its content. All values of a
- * *root* (a run without a parent run) and of its descendants are under the root's workflow and id, so they outlive the
- * child that made them. There are three kinds of scope:
+ * root and of its descendants are under the root's workflow and id, so they outlive the child that made them. There are
+ * three kinds of scope:
  *
  * - Made by the root: `[workflow, id, startedAt, round]`. The round is 0 for a graph.
  * - Made by a child: its parent's scope, followed by the child's own `workflow, id, round`. For example, `['order',
@@ -68,10 +68,7 @@ export interface LargeValue {
   }
 }
 
-/**
- * Some results of a map, the step that starts a child run for each item of a list. Pages are linked from the newest to
- * the oldest. A result may itself be a `LargeValue`.
- */
+/** Some results of a map. Pages are linked from the newest to the oldest. A result may itself be a `LargeValue`. */
 export interface ResultPage {
   readonly previous: ValueKey | null
   readonly results: readonly (readonly [item: number, value: unknown])[]

@@ -1,7 +1,6 @@
 /**
- * The stored form of a run's *output*, the stream that `run.output()` reads (decision 0092). An *event* of the stream
- * is a *chunk* (a value that a step has passed to `ctx.write`), a *reset* (which tells readers to discard a step's
- * earlier chunks), or a link to the stream of a child run.
+ * The stored form of a run's output (decision 0092). An event of the stream is a chunk, a reset, or a link to the
+ * stream of a child run.
  *
  * A *segment* is one event, or several consecutive chunks of one handler. A row holds consecutive segments. Its key
  * ends with the position of its last event, so a scan from any position starts with the row that has the next event.

@@ -2,8 +2,7 @@
  * Derives from a run's state which permits it needs. Work that has limits must get a permit from each of them before it
  * may start. That work is either one attempt of a step, or the run as a whole.
  *
- * A `Permit` is stored from its request on, and has a `grant` once it is granted. A `Holder` is the number of a step,
- * or `WHOLE_RUN`.
+ * A `Permit` is stored from its request on, and has a `grant` once it is granted.
  */
 
 import { encode } from '../../entity/values/values.js'

@@ -30,9 +30,9 @@ import {
  */
 export const VALUES_BYTES_MAX = 512 * 1024
 /**
- * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
- * that gets several suspects at first runs only one of them. If it crashes again, the crash can be blamed on that job,
- * and not on the others, which only happened to be on the same host.
+ * A job that was lost with its host this many times becomes a suspect. A worker that gets several suspects at first
+ * runs only one of them. If it crashes again, the crash can be blamed on that job, and not on the others, which only
+ * happened to be on the same host.
  */
 export const LOSSES_UNTIL_SUSPECT = 2
 
@@ -63,8 +63,8 @@ export type Ending = SizedValue &
 
 /**
  * Identifies a job of a workflow function on the worker that has accepted it. `serial` tells the jobs on that host
- * apart. The job sends its turns to the run in numbered *reports*, and `sequence` is the number of the last one that
- * the run has recorded.
+ * apart. The job sends its turns to the run in numbered reports, and `sequence` is the number of the last one that the
+ * run has recorded.
  */
 export interface FunctionJobId {
   readonly host: string
@@ -113,10 +113,7 @@ export interface Publication extends SizedValue {
 
 /** What the run of a workflow function has besides its steps. */
 export interface FunctionState {
-  /**
-   * How often the function has continued as new. A *round* lasts until the function returns or continues as new. Each
-   * round has its own journal, whose length is `entries`.
-   */
+  /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
   round: number
   entries: number
   /** A restart has withdrawn the first turn, and the function has not been called again yet. */
@@ -145,10 +142,7 @@ export interface FunctionState {
   /** Set once the function has returned or thrown. */
   ending?: Ending
   returnedAt?: number
-  /**
-   * Why the run will stop once the function has *unwound*, that is, run its `catch` and `finally` blocks. It takes
-   * precedence over `ending`.
-   */
+  /** Why the run will stop once the function has unwound. It takes precedence over `ending`. */
   unwinding?: Stop
   /** How many steps of this round were refused, because they were asked for after a cancellation. */
   refusals: number
@@ -201,7 +195,7 @@ export interface RunState {
   /**
    * Set if a user has chosen the id, and so may use it again after this run is erased. That later run must get other
    * idempotency keys, so the shard counts the erasures of each id (use-counts.ts). When the counts overflow, they start
-   * a new *generation*, which changes the keys for all ids.
+   * a new generation, which changes the keys for all ids.
    *
    * This is the generation at the run's start. If it has passed when the run is erased, the erasure need not be
    * counted.

@@ -103,7 +103,7 @@ export function isRunningTask({ status, spec }: StepState): boolean {
   return status === 'running' && spec.type === 'task'
 }
 
-/** An inline step is one of `ctx.step` or `ctx.transaction`. It runs on the worker that runs its workflow function. */
+/** An inline step runs on the worker that runs its workflow function. */
 export function isRunningInline({ status, spec }: StepState): boolean {
   return status === 'running' && spec.type === 'step'
 }

@@ -2,9 +2,6 @@
  * The sets of steps, and the sums over steps, that a `StepIndex` keeps up to date, so that a run need not scan its
  * steps after each event. Each test depends only on the step itself, so a change to one step never affects the entry of
  * another.
- *
- * The `spec.type` of an inline step is 'step'. In the run of a workflow function, `delivery` is 'ready' until the
- * function has received the outcome of a settled step, and then 'delivered'.
  */
 
 import {

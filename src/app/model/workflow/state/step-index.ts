@@ -2,8 +2,8 @@
  * An index over the steps of a run. With it, the cost of an event depends on the steps that the event changes, and not
  * on how many others are open (decision 0119).
  *
- * The index keeps the groups and totals of step-groups.ts, the timers, and the *agenda*: the steps that `advance` has
- * to look at, because they or their inputs have changed.
+ * The index keeps the agenda, the timers, and what step-groups.ts declares: groups such as the running inline steps,
+ * and totals such as the number of unsettled steps.
  *
  * Whoever changes a step calls `touch`, which reaches `onChange` and only marks the step as stale. The next query
  * subtracts the step's old `Entry` from the groups and totals, and adds a new one.

@@ -18,12 +18,11 @@ import type { KeyOrigin, StuckReport } from './child-protocol.js'
 
 /** The state of one step of a run. Stored and sent records refer to a step by its number, in a field named `node`. */
 export type StepState = ActionStep | WaitStep
-/** An *action* is a step that does work, and so can fail and be compensated. */
 export type ActionStep = WorkerStep | CommandStep | ChildrenStep
 /** A step whose attempts run on workers. */
 export type WorkerStep = JobStep | TransactionStep
 
-/** The number of the *main step*: the task that runs a workflow function, and so adds the other steps. */
+/** The step that runs a workflow function comes first, because it adds the others. */
 export const MAIN_STEP = 0
 
 /**
@@ -65,7 +64,7 @@ interface FunctionStep {
   cancelReason?: CancelReason
   /** Set if a restart delivers the outcome again: the index of the journal entry from which it is read. */
   outcomeEntry?: number
-  /** The size of the value, if that was *spilled*: moved from the state to a row of the journal. */
+  /** The size of the value, if that was spilled to a row of the journal. */
   spilledBytes?: number
   /**
    * Set if the step's children were still open when the function continued as new. It has the step's own round, the
@@ -125,7 +124,7 @@ export interface JobStep extends BaseAction {
   readonly kind: 'job'
   /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
   deferrals: number
-  /** How often the current job was lost with a host. After repeated losses it is a suspect: it may be causing them. */
+  /** How often the current job was lost with a host. */
   losses: number
   /** How many of those losses happened while no other suspect ran on the same worker, so that this job is blamed. */
   crashes: number
@@ -166,7 +165,6 @@ export interface ChildrenStep extends BaseAction {
   roundCause?: string
 }
 
-/** A *wait* is a step that does no work, such as a sleep or the wait for a signal. */
 export interface WaitStep extends BaseStep {
   readonly kind: 'wait'
   /** When the time of a function's wait ran out. It stays pending until the signals from before are delivered. */
@@ -209,7 +207,7 @@ export interface OutputWriter {
   readonly revision: number
 }
 
-/** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
+/** The last value that a task has passed to `ctx.progress`. `at` is the cluster time at which the task reported it. */
 export interface Progress extends SizedValue {
   readonly at: number
 }
@@ -256,7 +254,7 @@ export interface Children {
   toRetry?: Child[]
   lastCompleted?: Child
   /**
-   * A child must use the versions of the code that its run started with. If no host has them, its start is *refused*.
+   * A child must use the versions of the code that its run started with. If no host has them, its start is refused.
    * This has the last such error, and the time at which the refusals began.
    */
   refusal?: { readonly error: string; readonly since: number }

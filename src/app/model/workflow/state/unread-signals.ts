@@ -1,6 +1,6 @@
 /**
  * Accounts for the signals that a run has acknowledged and not read (decision 0191). When the run ends, each of them
- * goes to a successor, or stays visible as *discarded*.
+ * goes to a successor, or stays visible as discarded.
  */
 
 import { encode } from '../../entity/values/values.js'

@@ -1,8 +1,4 @@
-/**
- * The reducers that all actions share: tasks, inline steps, commands, children and maps.
- *
- * A failure is *definite* if the attempt is known to have had no effect.
- */
+/** The reducers that all actions share: tasks, inline steps, commands, children and maps. */
 
 import { graphStepCauseOf } from '../state/causes.js'
 import { setMayHaveStarted } from '../state/permit-state.js'
@@ -18,7 +14,7 @@ import {
 } from '../state/step.js'
 import { advanceChildren, countCompleted, finishChildren, forgetStuck, prepareChildren } from './children.js'
 import { type AttemptFailure, recordError } from './errors.js'
-import { loseJob } from './function-steps.js'
+import { forgetLostJob } from './function-steps.js'
 import { retryableItems } from './stuck.js'
 import { completeTransaction } from './transaction.js'
 
@@ -81,7 +77,7 @@ export const actionEvents = {
   /** No host can take the step's job or message. `isDefinite` says that no worker ever had the attempt. */
   noWorker(step: ActionStep, e: StepEvent & { error: string; isDefinite?: true }, run: RunState): void {
     if (e.isDefinite) setMayHaveStarted(run, e.node, false)
-    if (isFunctionRun(run) && e.node === MAIN_STEP) loseJob(run, e.at)
+    if (isFunctionRun(run) && e.node === MAIN_STEP) forgetLostJob(run, e.at)
     step.hasNoWorker = true
     if (runsOnWorker(step)) delete step.overdueOn
   },
@@ -108,7 +104,7 @@ export const actionEvents = {
 
 /** Starts a step whose inputs are ready, or lets it wait for its permits if it has limits. */
 export function startAction(run: RunState, step: ActionStep, at: number): void {
-  // The cause is the hash from which the idempotency key derives. A function's steps bring theirs from its worker.
+  // A function's steps get their causes from its worker.
   if (run.function === undefined) step.cause ??= graphStepCauseOf(run, step)
   if (step.spec.limits === undefined) beginAttempt(run, step, at)
   else setStatus(step, 'waiting', at)

@@ -1,15 +1,12 @@
 /**
- * The bookkeeping of the steps that start child runs. A map starts one child for each *item* of a list, and a `child`
- * step is treated as a map with the single item 0. A list can be long, so the operations that run for each child do not
- * visit all items.
+ * The bookkeeping of the steps that start child runs. A list can be long, so the operations that run for each child do
+ * not visit all items.
  *
  * Items are started in order. `next` is the first that was never started, and each earlier one is in `open`, in
  * `failed`, or completed. A retry starts the failed ones again.
  *
- * A *compensating map* undoes another map, with one child for each item that the other has completed. The *uncertain*
- * items, which have failed but may have had an effect, are *deferred* until all others are undone.
- *
- * Results that are too large for the run's state are moved to pages, which are stored outside the run.
+ * A *compensating map* undoes another map, with one child for each item that the other has completed. The uncertain
+ * items are deferred until all others are undone.
  */
 
 import { encode } from '../../entity/values/values.js'

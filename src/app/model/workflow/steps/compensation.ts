@@ -1,8 +1,4 @@
-/**
- * Decides what a stopped run knows about the effects of its steps, and which compensations they need.
- *
- * A step `isUncertain` if one of its attempts has ended without a result, and may have had an effect nevertheless.
- */
+/** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
 
 import { isEqualValue } from '../../entity/values/equality.js'
 import type { StepOutcome } from '../api/types.js'

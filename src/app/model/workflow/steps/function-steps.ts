@@ -1,12 +1,7 @@
 /**
  * Derives what a workflow function has to do from the state of its run.
  *
- * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
- * step is open until a turn has delivered its outcome, or has closed it.
- *
- * The `delivery` of a step that has ended is 'ready' until a turn receives the outcome, and then 'delivered'. It is
- * 'uncaught' if the function did not catch the step's failure, and 'abandoned' if the function will never receive the
- * outcome. That happens in the phase 'closed', in which the function takes no more turns.
+ * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal.
  */
 
 import type { CancelReason } from '../api/types.js'
@@ -166,7 +161,7 @@ export function removeStep(run: FunctionRun, step: StepState): void {
 }
 
 /** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
-export function loseJob(run: FunctionRun, at: number): void {
+export function forgetLostJob(run: FunctionRun, at: number): void {
   if (run.function.job === undefined) return
   delete run.function.job
   for (const step of indexOf(run).members('runningInline')) {

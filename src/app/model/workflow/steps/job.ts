@@ -1,15 +1,11 @@
-/**
- * The reducers of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events.
- *
- * A step `isUncertain` if an attempt may have had an effect without leaving a result.
- */
+/** The reducers of steps that run on workers. jobs/jobs.ts turns the reports of workers into these events. */
 
 import { setMayHaveStarted } from '../state/permit-state.js'
 import { isFunctionRun, type RunState } from '../state/run.js'
 import { setStatus } from '../state/status.js'
 import { MAIN_STEP, type SizedValue, type WorkerStep } from '../state/step.js'
 import type { AttemptInfo, StepEvent } from './action.js'
-import { loseJob } from './function-steps.js'
+import { forgetLostJob } from './function-steps.js'
 
 type JobEvent = StepEvent & AttemptInfo
 
@@ -35,7 +31,7 @@ export const jobEvents = {
   },
   /** The job is dispatched again, although a copy may have started. `wasLost` says that its worker was lost. */
   reassigned(step: WorkerStep, { at, wasLost }: StepEvent & { error: string; wasLost: boolean }, run: RunState): void {
-    if (isFunctionRun(run) && step.number === MAIN_STEP) loseJob(run, at)
+    if (isFunctionRun(run) && step.number === MAIN_STEP) forgetLostJob(run, at)
     // A worker that had announced its shutdown was not killed by this job.
     if (wasLost && step.notice !== 'interrupted') step.losses++
     if (wasLost && step.notice === 'suspected') step.crashes++

@@ -4,10 +4,10 @@
  * A child reports its whole condition whenever that changes, so only the last report matters. A parent passes the cause
  * on in its own report, and so every ancestor names the descendant that needs the repair.
  *
- * A run is *stuck* if one of its steps cannot go on without help: it has failed permanently, its handler is *overdue*
- * (still running long after its attempt has failed), no host has its code, or one of its children is stuck. A report
- * names the `repair` that would help, the `cause` (the run and step with the problem), and the `phase` of the reporting
- * run: 'working', 'stopping' its steps, or 'undoing' them with compensations.
+ * A run is stuck if one of its steps cannot go on without help: it has failed permanently, its handler is overdue, no
+ * host has its code, or one of its children is stuck. A report names the `repair` that would help, the `cause` (the run
+ * and step with the problem), and the `phase` of the reporting run: 'working', 'stopping' its steps, or 'undoing' them
+ * with compensations.
  */
 
 import type { StuckCause } from '../api/types.js'

@@ -1,6 +1,6 @@
 /**
- * Derives a run's *listing*: the entry by which its shard lists it and counts it, and by which a new owner of the shard
- * finds the runs that have work to do.
+ * Derives a run's listing, by which its shard lists it and counts it, and by which a new owner of the shard finds the
+ * runs that have work to do.
  *
  * - `busyKey` is the run's fairness key if its host has something to do for it, and otherwise null.
  * - `tags` are the tasks that an open run needs, and its `TAGS`. The shard counts the runs with each tag.

@@ -105,7 +105,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
   async #run(): Promise<void> {
     const shard = this.#shard
     await this.#waitUntilRegistered()
-    // A new partition starts at the *origin*, the position in the source that was stored when the consumer was created.
+    // A new partition starts at its origin, which was stored when the consumer was created.
     if ((await this.#state()).offset === null) {
       const key = keys.origin(shard.key, this.#definition.source.type, this.#definition.shards)
       const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))

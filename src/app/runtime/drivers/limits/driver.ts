@@ -21,7 +21,7 @@ import { overflowOf } from '../../storage/inspect/limits.js'
  * Does the I/O for the limiters of one shard. Like any entity, a limiter cannot read the store itself.
  *
  * Only the front of a limiter's queue is in its state, and the other waiters are in rows. When the front runs low, this
- * driver *refills* it from the rows. It also applies the settings of a new deploy to limiters that nobody calls.
+ * driver refills it from the rows. It also applies the settings of a new deploy to limiters that nobody calls.
  */
 export class LimiterDriver implements ShardDriver<Activation> {
   readonly #shard: Shard

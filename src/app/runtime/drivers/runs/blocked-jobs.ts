@@ -1,9 +1,9 @@
 /**
  * A stored list of the jobs (attempts of tasks) that have recently blocked their host's event loop.
  *
- * The watchdog, a separate thread, kills such a host. The blocked worker cannot report the failure, and the run's owner
- * may be the same process. So the watchdog first adds the job to this list. Whichever host then finds the job lost
- * reads the list, and counts a failed attempt, instead of just running the job again.
+ * The watchdog kills such a host. The blocked worker cannot report the failure, and the run's owner may be the same
+ * process. So the watchdog first adds the job to this list. Whichever host then finds the job lost reads the list, and
+ * counts a failed attempt, instead of just running the job again.
  */
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'

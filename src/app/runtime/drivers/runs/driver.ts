@@ -1,7 +1,6 @@
 /**
  * The part of a host that drives the workflow runs of one shard that it owns.
  *
- * - A host can lose a shard without noticing. To *confirm* ownership is to have the store check that it has not.
  * - To *prepare* a task is to load its run and confirm ownership. Both take time, and `maybeJob` is synchronous.
  * - To *reconcile* is to ask a worker which jobs it already has, and to *adopt* those that are still needed.
  */
@@ -228,9 +227,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   /**
    * Handles a caller's wait for a result or for output, or a worker's report.
    *
-   * A job's report usually has its outcome, and ends it. But a notice, such as progress, does not end the job. A late
-   * outcome comes from a job that has already been aborted. A report is *superseded* if the job has moved to other
-   * workers, which happens when the reporting worker was presumed lost.
+   * A notice does not end its job, and a late outcome comes from a job that has already been aborted. A report is
+   * superseded if its worker was presumed lost, and the job has moved to others.
    */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result')

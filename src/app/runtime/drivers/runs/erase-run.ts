@@ -1,8 +1,8 @@
 /**
  * Deletes the rows of one workflow run, when its retention has passed or when a caller asks for it.
  *
- * A run has a *log* of commits and snapshots, like any entity. It may also have a journal, rows of streamed output,
- * idempotency records, and large values that are stored apart in a bucket.
+ * A run has a log, like any entity. It may also have a journal, rows of streamed output, idempotency records, and large
+ * values.
  */
 import { keys, type RowKey } from '../../../model/entity/rows.js'
 import { journalKeys } from '../../../model/workflow/rows/journal.js'

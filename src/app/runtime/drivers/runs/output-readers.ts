@@ -22,7 +22,7 @@ interface ReaderGroup {
  * Answers the long polls for one run's output. Readers pull, so nothing is queued for one that is slow.
  *
  * A reader names the position after which it wants events. The newest events, those after `tail.cachedAfter`, come from
- * memory. A reader that is further behind *catches up* from the store.
+ * memory. A reader that is further behind catches up from the store.
  */
 export class OutputReaders {
   readonly #shard: Shard

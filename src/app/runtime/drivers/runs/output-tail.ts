@@ -21,9 +21,8 @@ export interface OutputRow {
  * The end of one run's output, in the memory of the run's owner. It gives new events their positions, and keeps the
  * newest rows for readers. Some of those may not be committed yet.
  *
- * The output is a sequence of events. Most are chunks, the values that a task has written. Others say, for example,
- * that a step has started over. An `OutputContent` is one event, or several consecutive chunks of one step. Once it has
- * a position, it is a `Segment`. A row holds one or more segments.
+ * An `OutputContent` is one event, or several consecutive chunks of one step. Once it has a position, it is a
+ * `Segment`. A row holds one or more segments.
  *
  * A position is `[revision, offset]`: a commit of the run, and a count of the events since. A row is keyed by the
  * position of its last event. Each append writes one row. That row often holds just a few words, so its key takes more

@@ -1,10 +1,9 @@
 /**
  * The owner's side of a run's output (decision 0092).
  *
- * A worker sends numbered batches of chunks, and repeats each until it is stored. Only one attempt of a step,
- * its writer, may add chunks. An attempt becomes the writer with its first batch, through a commit of the run. The
- * stream also has events that come from the run's commits, such as a reset, which voids the chunks of an earlier
- * attempt.
+ * A worker sends numbered batches of chunks, and repeats each until it is stored. An attempt becomes its step's writer
+ * with its first batch, through a commit of the run. The stream also has events that come from the run's commits, such
+ * as a reset.
  */
 
 import { type Outcome, rejectionOutcome } from '../../../model/entity/calls/outcome.js'

@@ -19,9 +19,9 @@ export interface WorkerLink {
  * The owner's record of one attempt of a task. It lasts from when the attempt is ready until it ends. It holds no
  * arguments, because it stays in memory after its run is evicted.
  *
- * While `isOpen`, an attempt is *at a worker* if `workers` is not empty. Otherwise it is *held back* if `holds` is
- * above zero, or else it is *waiting* for a worker (see `isWaiting`). `isCancelled` can be set in any of these states.
- * Once `isOpen` is false, the record is dead, and the queue skips it.
+ * While `isOpen`, an attempt is at a worker if `workers` is not empty. Otherwise it is held back if `holds` is above
+ * zero, or else it is waiting for a worker (see `isWaiting`). `isCancelled` can be set in any of these states. Once
+ * `isOpen` is false, the record is dead, and the queue skips it.
  */
 export interface TaskAttempt {
   readonly source: TaskSource

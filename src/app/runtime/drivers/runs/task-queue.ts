@@ -27,7 +27,7 @@ export class TaskQueue {
   readonly #task: string
   readonly #workers: ReadonlyMap<unknown, WorkerLink>
   /**
-   * An entry becomes *obsolete* when its task is closed. Such entries, and those whose job was found at a worker, are
+   * An entry becomes obsolete when its task is closed. Such entries, and those whose job was found at a worker, are
    * removed lazily: when they reach the front, or when half the queue is obsolete.
    */
   #waiting = new PriorityQueue<TaskAttempt>()

@@ -26,8 +26,8 @@ interface Waiter {
 }
 
 /**
- * Holds the long polls for the runs of one shard. A caller can wait for a run's `result`, for the `answer` to an update
- * (a signal with a reply), or for a change of a value that the run has `published` with `ctx.publish`.
+ * Holds the long polls for the runs of one shard. A caller can wait for a run's `result`, for the `answer` to an
+ * update, or for a change of a value that the run has `published` with `ctx.publish`.
  *
  * A waiter does not keep its run in memory. A reply is sent only once the state behind it is committed, and the store
  * has confirmed that this host still owns the shard.

@@ -1,6 +1,6 @@
 /**
- * Does the I/O that must precede the start of a run with a large input: one that is stored in a bucket, so that the
- * call carries only a `LargeValue` reference. The command that starts the run is synchronous, and cannot load it.
+ * Does the I/O that must precede the start of a run with a large input. The command that starts the run is synchronous,
+ * and cannot load it.
  *
  * This loads the input, builds the run's graph from it, and stores the large values in that graph. Values are stored
  * under a scope, a key prefix that tells which run needs them.

@@ -2,8 +2,8 @@
  * Recognizes the retries of calls that have an idempotency key from their client.
  *
  * A key that the SDK has generated contains its time, so the entity's log can be searched back to that time. Any other
- * key could be of any age. Its call therefore writes an *idempotency record*: a row that holds the outcome, under the
- * call's id. With both kinds, a hash of the arguments detects a key that is reused for a different call.
+ * key could be of any age. Its call therefore writes an idempotency record, which holds the outcome under the call's
+ * id. With both kinds, a hash of the arguments detects a key that is reused for a different call.
  */
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'

@@ -3,8 +3,7 @@
  * enough.
  *
  * Most calls are found by scanning the entity's log backward. A call whose idempotency key has no time has an
- * idempotency record instead, which is a row of its own. A call from a workflow run also leaves a receipt, a row that
- * outlives the log.
+ * idempotency record instead. A call from a workflow run also leaves a receipt, which outlives the log.
  */
 
 import type { Outcome } from '../../../model/entity/calls/outcome.js'

@@ -1,9 +1,8 @@
 /**
- * Serves a request with calls to one entity. It *classifies* each call as new, repeated or too old, which may need a
- * read from the store. It then runs the new ones, and replies after the commit.
+ * Serves a request with calls to one entity. It classifies each call as new, repeated or too old, which may need a read
+ * from the store. It then runs the new ones, and replies after the commit.
  *
- * Running a call is one transition of the entity. The transition is undone if it sends a message to a full receiver.
- * The shard's driver may defer, hold or refuse calls.
+ * A call is undone if it sends a message to a full receiver. The shard's driver may defer, hold or refuse calls.
  */
 import { assertNever } from '../../../../common/base/assert.js'
 import { type Outcome, RejectedError } from '../../../model/entity/calls/outcome.js'
@@ -52,7 +51,7 @@ function advance(batch: CallBatch): void {
   const { driver } = shard
   const deferral = calls[0] && driver?.deferralOf?.(machine, calls[0])
   if (deferral) return shard.confirmOwnership(() => respond(deferral))
-  // A restore from a backup *freezes* a copy of the shard's counts of erased ids. The call may then have to wait for a
+  // A restore from a backup freezes a copy of the shard's counts of erased ids. The call may then have to wait for a
   // read, which tells whether this id has been erased since.
   if (maybeReadErasedSinceFreeze(activation, respond, () => resume(batch))) return
   if (driver?.maybeHold?.(activation, batch, () => resume(batch))) return

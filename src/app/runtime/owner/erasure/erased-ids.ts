@@ -6,8 +6,8 @@
  * counts have a bounded size: when they overflow, a new generation begins, which changes the result for every id.
  *
  * After a restore from a backup, that would be wrong. The work that was done after the backup (the *lost history*) is
- * repeated, and must get the keys that it had. So for some days a restored shard keeps a *frozen* copy of the counts,
- * and writes a row for each erasure. An id gets its count from the copy and its own rows, so it does not matter how many
+ * repeated, and must get the keys that it had. So for some days a restored shard keeps a frozen copy of the counts, and
+ * writes a row for each erasure. An id gets its count from the copy and its own rows, so it does not matter how many
  * other ids the shard erases while it catches up.
  */
 import { type EarlierLogs, laterOf } from '../../../model/entity/lifecycle/incarnation.js'

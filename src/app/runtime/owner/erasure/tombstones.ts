@@ -2,7 +2,7 @@
  * Keeps a late retry of a call from creating an erased entity or run again (decision 0142).
  *
  * Normally the entity's log shows that the call has already run. If the log is erased before its retention has passed,
- * a *tombstone* takes its place. It has only a hash of the id, and the time of the log's last commit. Calls that were
+ * a tombstone takes its place. It has only a hash of the id, and the time of the log's last commit. Calls that were
  * issued before that time are refused. The tombstone expires when the log would have.
  *
  * The shard's record also has one such time for all its ids, `erasedAt`. Raising that at once would be simpler, but

@@ -1,7 +1,7 @@
 /**
  * Fills in the index entries of a shard's existing entities, in the background.
  *
- * Each build or refresh has a position: the id of the first entity that it has not done yet. A build is *blocked* at an
+ * Each build or refresh has a position: the id of the first entity that it has not done yet. A build is blocked at an
  * entity whose entries cannot be computed, and retries it periodically.
  */
 import { type Build, withBuild } from '../../../model/entity/indexes/progress.js'

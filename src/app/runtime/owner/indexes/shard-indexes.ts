@@ -1,11 +1,6 @@
 /**
- * The indexes that an entity type declares, as one shard maintains them. The terms are:
- *
- * - The catalog, in the app's registry, lists every index of the type. During a deploy it includes indexes that this
- *   host's code does not declare. The host maintains those too, as far as it can compute them.
- * - The shard's progress says which indexes are complete (`ready`) in this shard. Each other one has a build, which
- *   holds the id from which entities may lack their entries. `IndexBuilder` advances it.
- * - A *blocker* is an entity whose entries cannot be computed, and that therefore stops a build.
+ * The indexes that an entity type declares, as one shard maintains them. During a deploy, the catalog includes indexes
+ * that this host's code does not declare. The host maintains those too, as far as it can compute them.
  */
 
 import { assert } from '../../../../common/base/assert.js'

@@ -85,7 +85,7 @@ export class LeaseTable {
     this.#servers.set(name, server)
     server.sequence = sequence
     server.heardAtSweep = this.sweeps
-    // A *released* lease has ended. A *lapsed* one stays for now, but loses its input.
+    // A released lease has ended. A lapsed one stays for now, but loses its input.
     for (const id of released) this.#remove(server, id)
     for (const id of lapsed) this.#setInput(server.byId.get(id), null)
     let hasRoom = true

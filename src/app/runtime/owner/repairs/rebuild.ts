@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/calls/outcome.js'
-import { protectBuiltIns } from '../../../model/entity/isolation/built-ins.js'
+import { protectPrototypes } from '../../../model/entity/isolation/built-ins.js'
 import { replaceState, withoutState } from '../../../model/entity/lifecycle/repairs.js'
 import type { StoredCommit } from '../../../model/entity/log/commit.js'
 import type { LogTail } from '../../../model/entity/log/log-tail.js'
@@ -73,7 +73,7 @@ async function rebuildState(activation: Activation, tail: LogTail, requested: nu
     next++
     for (const event of events) {
       try {
-        guard.run(() => protectBuiltIns(() => machine.replayEvents([event])))
+        guard.run(() => protectPrototypes(() => machine.replayEvents([event])))
       } catch (error) {
         const what = `${entityName(key)} was not rebuilt, because the event ${event[0]} of commit ${revision} failed`
         throw new HoldfastError('COMMAND_FAILED', `${what}: ${messageOf(error)}`, { cause: error })

@@ -18,7 +18,7 @@ export interface ShardChanges {
 type Watch = (signal: AbortSignal) => AsyncIterable<{ changes: readonly Change<Uint8Array>[]; cursor: string }>
 
 /**
- * Records which entities change while a consumer (a reader of all commits of one entity type) catches up by scanning.
+ * Records which entities change while a consumer catches up by scanning.
  *
  * After the scan, the consumer watches from a cursor that it took before the scan. If the scan was slow, that cursor
  * has expired. Instead of scanning everything again, the consumer then reads only the entities recorded here, and

@@ -9,7 +9,7 @@ const ITEMS_MAX = 10_000
  * Groups the commits that a consumer reads into batches for its handler, by count, size and linger time (how long a
  * commit may wait for more to arrive). It reads ahead until one full batch is buffered.
  *
- * Not every item has a commit. Some only advance the offset, the consumer's progress, which is stored with each batch.
+ * Not every item has a commit. Some only advance the offset, which is stored with each batch.
  */
 export class CommitBuffer {
   readonly #ports: AppPorts

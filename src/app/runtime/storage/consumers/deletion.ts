@@ -1,9 +1,9 @@
 /**
- * Deletes a consumer, a reader of all commits of one entity type (decision 0088).
+ * Deletes a consumer (decision 0088).
  *
- * First, one write replaces its registration with a *marker* row. From then on, the entity type no longer keeps old
- * commits for it. Then its rows are deleted (*purged*), and the marker last. The name cannot be registered again while
- * the marker exists, so whoever finds the marker finishes an interrupted purge.
+ * First, one write replaces its registration with a marker row. From then on, the entity type no longer keeps old
+ * commits for it. Then its rows are purged, and the marker last. The name cannot be registered again while the marker
+ * exists, so whoever finds the marker finishes an interrupted purge.
  */
 import type { BatchOperation, Holdfast } from '../../../../client/types.js'
 import { deployKeys } from '../../../../common/base/app-keys.js'

@@ -10,7 +10,7 @@ import type { RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
 import { entrySpan } from '../../../model/entity/indexes/rows.js'
 import { hash, type ShardKey } from '../../../model/entity/rows.js'
 
-/** Stands in for the cursor of a list's last page, which is null, where a watcher says how far it has loaded the list. */
+/** A watcher sends this to say that it has loaded a list to its end, because the last page has no cursor. */
 export const END_CURSOR = 'end'
 
 export class IndexCursors {
@@ -42,13 +42,14 @@ export class IndexCursors {
   }
 
   /**
-   * Returns the last key of a span that precedes a cursor, or a key that none of the span follows for `END_CURSOR`.
+   * Returns the key of the last entry that was read before `cursor`. For `END_CURSOR`, it returns the span's far bound.
    *
    * @throws HoldfastError `INVALID_ARGUMENT` if the cursor belongs to another query or index.
    */
   lastKeyOf(span: BoundedSpan, cursor: string, reverse: boolean): Key {
     if (cursor === END_CURSOR) return reverse ? span.start : span.end
     const { start, end } = this.unread(span, { cursor, reverse })
+    // Going forward, the unread span starts at the cursor's key followed by a zero byte.
     return reverse ? end : (start.slice(0, -1) as Key)
   }
 

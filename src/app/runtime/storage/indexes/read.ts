@@ -1,7 +1,7 @@
 /**
  * Reads an index of entities at one store version (decision 0135).
  *
- * Each shard of the entity type writes its own entities' entries, and a *readiness* row once they are complete. A read
+ * Each shard of the entity type writes its own entities' entries, and a readiness row once they are complete. A read
  * counts the readiness rows at the same version at which it reads the entries. So a page never comes from a partly
  * filled index. Concurrent reads share that count, and the request for their version.
  */

@@ -1,9 +1,7 @@
 /**
  * Reads how far the indexes of an entity type are built. It needs no running host.
  *
- * Each shard adds its own entities to a new index, and records its progress in its shard record. The index is ready
- * once all shards are. A build is *blocked* by an entity that cannot be indexed. An index is *current* if the latest
- * release of the app declares it, and is *refreshing* while its entries are recomputed for changed code.
+ * An index is ready once every shard record says so, and is current if the latest release of the app declares it.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { type IndexCatalog, isCurrentIndex, type RegisteredIndex } from '../../../model/entity/indexes/catalog.js'

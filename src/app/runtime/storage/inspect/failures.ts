@@ -1,7 +1,7 @@
 /**
  * Reads why entities cannot make progress, directly from the store.
  *
- * The host of an entity stores a *failure* while the entity's code keeps throwing in a timer, a tick or a presence
+ * The host of an entity stores a failure while the entity's code keeps throwing in a timer, a tick or a presence
  * handler, while its messages cannot be delivered (`outbox`), while it cannot be loaded, or while it is near a limit
  * (`size`). Each such entity has one row with its failures, and each shard's record counts them by kind.
  */

@@ -1,12 +1,7 @@
 /**
  * Reads the journal and the steps of a workflow function directly from the store.
  *
- * A step whose outcome was delivered normally leaves the run's state, and its turn keeps a description of it in
- * `shown`. A later journal entry can withdraw turns, for example when an operator restarts the run from an earlier
- * step.
- *
- * A result that is too large for its turn is spilled to a row of its own. A still larger one is stored in a bucket, and
- * the journal has only a reference to this large value.
+ * A step whose outcome was delivered normally leaves the run's state, and its turn keeps a description of it in `shown`.
  */
 
 import type { Holdfast } from '../../../../client/types.js'

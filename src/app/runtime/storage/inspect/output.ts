@@ -1,9 +1,4 @@
-/**
- * Reads the end of a workflow run's output directly from the store, so no host is needed.
- *
- * Each stored row has a list of segments. A `chunks` segment has chunks of one step. A `reset` segment voids a step's
- * earlier chunks, because the step is attempted again. A `trimmed` segment stands for deleted older output.
- */
+/** Reads the end of a workflow run's output directly from the store, so no host is needed. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import { decodeChunks, decodeRow, outputSpan, STREAM_START } from '../../../model/workflow/rows/output-rows.js'

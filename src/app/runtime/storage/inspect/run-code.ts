@@ -1,6 +1,6 @@
 /**
- * Says how the open runs of a workflow function stand with the code that its hosts run (decision 0188). All of it comes
- * from the records of the workflow's shards, and from the app's list of hosts.
+ * Says whether the code that the hosts run can replay the open runs of a workflow function (decision 0188). All of it
+ * comes from the records of the workflow's shards, and from the app's list of hosts.
  */
 import { hash, type ShardRecord } from '../../../model/entity/rows.js'
 import type { RunCodeCounts } from '../../../model/workflow/api/run-types.js'

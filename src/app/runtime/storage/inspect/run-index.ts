@@ -2,10 +2,10 @@
  * Reads the indexes by which workflow runs are searched. Each shard of a workflow has two, whose entries are keys:
  *
  * - The status index has `[status, updatedAt, id]` for each run.
- * - The label index has `[label, status, updatedAt, id, ...otherLabels]` for each label of each run. A *label* is a
- *   `name=value` string that the user has attached to the run.
+ * - The label index has `[label, status, updatedAt, id, ...otherLabels]` for each label of each run. A label is stored
+ *   as `name=value`.
  *
- * New entries are first *buffered* in the shard's record, and later written as rows. A search has to read both.
+ * New entries are first buffered in the shard's record, and later written as rows. A search has to read both.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import {

@@ -200,7 +200,7 @@ export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels
 }
 
 /**
- * Lists runs, newest first. It is a k-way merge of sorted *sources*: one for each shard and status, and one for the
+ * Lists runs, newest first. It is a k-way merge of sorted sources: one for each shard and status, and one for the
  * buffered index entries of all shards.
  *
  * The shard records are read before the index rows. An entry moves from the record to a row, so in the other order it

@@ -2,8 +2,8 @@
  * Decides whether a large value of a workflow run is still needed, or is garbage.
  *
  * Such values are stored in a bucket, under a key that names the run that made them and all its ancestors:
- * `[workflow, id, startedAt, round]` for the root (the topmost run), then `[workflow, id, round]` for each descendant,
- * and last a hash. The root's input has `'input'` and its hash in place of `startedAt` and `round`.
+ * `[workflow, id, startedAt, round]` for the root, then `[workflow, id, round]` for each descendant, and last a hash.
+ * The root's input has `'input'` and its hash in place of `startedAt` and `round`.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'

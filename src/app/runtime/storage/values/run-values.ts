@@ -1,10 +1,9 @@
 /**
  * Moves large values between a workflow run and the user's code.
  *
- * A value above `INLINE_BYTES_MAX` does not fit into a run's state. It is stored in a bucket, and the run holds a
- * reference (`LargeValue`) in its place. This file replaces results with references, and replaces the references in the
- * arguments of a job with their content. A scope is the key prefix of the values that one run makes. A run may load
- * only values under the same topmost run as its own scope.
+ * A value above `INLINE_BYTES_MAX` does not fit into a run's state. This file replaces results with references, and
+ * replaces the references in the arguments of a job with their content. A scope is the key prefix of the values that
+ * one run makes. A run may load only values under the same root run as its own scope.
  */
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,10 +1,9 @@
 /**
  * Reads and writes the large values of workflow runs. It keeps them encoded, so that only user code pays for decoding.
  *
- * A value that is too large for a run's state is stored in a bucket, and the run holds a reference to it. The value's
- * key is the scope of the run that made it, followed by a hash of the content. Every scope begins with the workflow and
- * id of the root, the run's topmost ancestor. A run may read only values under its own root, so that a forged reference
- * cannot reveal another run's data.
+ * A value that is too large for a run's state is stored in a bucket, and the run holds a reference to it. The value's key
+ * is the scope of the run that made it, followed by a hash of the content. Every scope begins with the workflow and id of
+ * the root run. A run may read only values under its own root, so that a forged reference cannot reveal another run's data.
  */
 import { Buffer } from 'node:buffer'
 import type { Bucket } from '../../../../client/buckets/types.js'
@@ -109,9 +108,8 @@ export class ValueStorage {
   }
 
   /**
-   * Loads a *paged* value: the results of a step that has started one child run per item of a list. They were stored in
-   * pages as they arrived. `key` names the last page, and each page links to the previous one. A result may itself be a
-   * reference. An item without a result is undefined.
+   * Loads the results of a map, which were stored in pages as they arrived. `key` names the last page, and each page
+   * links to the previous one. A result may itself be a reference. An item without a result is undefined.
    */
   async #loadResults({ $largeValue: { key, length = 0 } }: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
     const items = new Array<Uint8Array>(Math.min(length, CHILDREN_MAX)).fill(encodeRunValue('a result', undefined))

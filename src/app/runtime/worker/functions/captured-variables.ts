@@ -1,13 +1,12 @@
 /**
  * In development and tests, notices a variable that changes while an inline step (`ctx.step`) which uses it is open
- * (decision 0125). A step is *open* from the call of `ctx.step(name, body)` until the workflow function receives its
- * outcome.
+ * (decision 0125).
  *
  * Such a change is a mistake, whoever makes it. If the body does, a replay lacks the change, because a replay does not
  * call bodies. If the function does, the body may see either value, because it starts later and can be retried.
  *
- * The check finds the *paths* in the body's source, such as `order.items`, and looks up their values in its closure. It
- * flattens each value into a list of *parts*, and compares the lists from the start and from the end of the step.
+ * The check finds the paths in the body's source, such as `order.items`, and looks up their values in its closure. It
+ * flattens each value into a list of parts, and compares the lists from the start and from the end of the step.
  */
 import { type ClosureScope, scopesOf } from './closures.js'
 

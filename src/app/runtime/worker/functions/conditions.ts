@@ -22,7 +22,7 @@ interface Condition {
  * The predicates are checked whenever the function comes to rest in a turn. A condition that does not hold by the end
  * of its first turn becomes a step, which gives it a timer and lets the run cancel it.
  *
- * A condition in a *lost branch*, one that has lost its `ctx.race`, is no longer checked, and waits to be cancelled.
+ * A condition in a branch that has lost its `ctx.race` is no longer checked, and waits to be cancelled.
  */
 export class Conditions {
   readonly #target: StepTarget

@@ -1,7 +1,4 @@
-/**
- * Detects and describes a *divergence*: a replay in which a workflow function does something else than its journal
- * says, usually because its code has changed.
- */
+/** Detects and describes a replay that diverges, usually because the function's code has changed. */
 import type { JournalStep, JournalTurn } from '../../../model/workflow/api/types.js'
 import { differenceInDraws } from './turn-random.js'
 

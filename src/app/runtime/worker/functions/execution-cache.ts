@@ -4,9 +4,9 @@ import type { AppLimits } from '../../../model/entity/limits.js'
 const EXECUTION_BYTES = 8 * 1024
 
 /**
- * An LRU cache of a worker's *suspended executions*: calls of workflow functions that wait for a step, and have no job.
- * When the run's next job comes to this worker, it goes on with the cached execution, and replays only the part of the
- * journal that other workers have added since. The cache must hold only executions whose progress is all committed.
+ * An LRU cache of a worker's suspended executions, which wait for a step, and have no job. When the run's next job
+ * comes to this worker, it goes on with the cached execution, and replays only the part of the journal that other
+ * workers have added since. The cache must hold only executions whose progress is all committed.
  */
 export class ExecutionCache<T extends { readonly bytes: number }> {
   readonly #limits: AppLimits

@@ -1,12 +1,4 @@
-/**
- * Runs the code of a workflow function, and records the steps that it requests.
- *
- * - A turn is either *live* (taken for the first time) or *replayed* from the journal.
- * - A *mark* is a name in a turn's `patches`. It records a live decision, so that a replay decides in the same way.
- *
- * A *handler* here is a callback of `ctx.onSignal` or `ctx.onUpdate`, and its listener waits for its next message. A
- * step is *open* until the function has received its outcome.
- */
+/** Runs the code of a workflow function, and records the steps that it requests. */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
@@ -661,7 +653,7 @@ export class Execution implements ContextTarget {
   }
 
   /**
-   * *Refuses* a step, and returns true, if its branch has already lost a `ctx.race`: the step is cancelled in the turn
+   * Refuses a step, and returns true, if its branch has already lost a `ctx.race`: the step is cancelled in the turn
    * that asks for it. The rejection comes in a later turn, so that a loop which catches it cannot block the event loop.
    */
   #maybeRefuse(step: string, scope: Scope): boolean {

@@ -1,11 +1,8 @@
 /**
  * The job with which a worker runs a workflow function.
  *
- * The worker reports the function's turns to the host that owns the run, which commits them as entries of the run's
- * journal.
- *
- * Between jobs the function's execution is cached, which saves replaying the journal. A job takes one of the worker's
- * slots. The worker is *draining* while it stops, or while the app is paused.
+ * Between jobs the function's execution is cached, which saves replaying the journal. The worker drains while it stops,
+ * or while the app is paused.
  */
 import { messageOf, RejectedError } from '../../../model/entity/calls/outcome.js'
 import { decode, encode } from '../../../model/entity/values/values.js'

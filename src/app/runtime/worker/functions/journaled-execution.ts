@@ -2,8 +2,8 @@
  * Keeps an execution of a workflow function in step with its run's journal. The function's job uses it in two stages:
  *
  * - `catchUp` replays the stored turns that the execution has not taken yet. For a new execution, that is all of them.
- * - `takeTurns` then takes live turns, which happen for the first time. The job sends them to the run in one message, a
- *   report, and the run appends them to the journal.
+ * - `takeTurns` then takes live turns. The job sends them to the run in one report, and the run appends them to the
+ *   journal.
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/calls/outcome.js'

@@ -4,7 +4,7 @@ import { listenerKeyOf } from '../../../model/workflow/reducers/inbox.js'
 import type { HandlerSpec } from './handlers.js'
 
 /**
- * A *listener* is the step with which a run waits for the next message of one handler (decision 0183).
+ * Keeps a run's listeners in line with the handlers of its function (decision 0183).
  *
  * Listening has no effect, so a replay does not compare listeners. It only reads their names from the journal. Each live
  * turn then ends by opening and closing listeners, until the run has one for each handler of the present code.

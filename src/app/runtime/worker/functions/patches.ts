@@ -4,8 +4,9 @@ const MARK_PREFIX = '#patch:'
 /**
  * Implements `ctx.patched(name, subject)` for one execution of a workflow function (decision 0185).
  *
- * A subject gets its answer in the turn that first asks for it: true if the code that took that turn had the patch. To
- * let a replay know that, each live turn is marked with all the patches that the function has asked for so far.
+ * A subject, such as an order id, always gets the same answer: true if the code had the patch in the turn that first
+ * asked about that subject. To let a replay know that, each live turn gets a mark for every patch that the function has
+ * asked about so far.
  */
 export class Patches {
   /** The answers by name and subject. */
@@ -13,7 +14,7 @@ export class Patches {
   readonly #alwaysTrue: Set<string>
   readonly #callsInTurn = new Map<string, number>()
 
-  /** The patches in `unmarked` are true from the start, although the journal does not say so. */
+  /** The patches in `unmarked` are always true. That is for runs which took the new path before `ctx.patched` guarded it. */
   constructor(unmarked: readonly string[]) {
     this.#alwaysTrue = new Set(unmarked)
   }
@@ -41,10 +42,14 @@ export class Patches {
 
   endReplayedTurn(recorded: readonly string[]): void {
     this.#callsInTurn.clear()
+    // A mark without a leading "#" is from Holdfast 0.5, and holds even if the code has not asked for it in this turn.
     for (const mark of recorded) if (!mark.startsWith('#')) this.#alwaysTrue.add(mark.split('#')[0]!)
   }
 
-  /** Holdfast 0.5 marked the call from which on a patch was always true: `name`, or `name#2` for a turn's second call. */
+  /**
+   * Holdfast 0.5 marked the first call that returned true, as all later ones then did: `name`, or `name#2` for a turn's
+   * second call.
+   */
   #followLegacyMark(name: string, recorded: readonly string[]): void {
     const call = (this.#callsInTurn.get(name) ?? 0) + 1
     this.#callsInTurn.set(name, call)

@@ -1,6 +1,6 @@
 /**
- * Replays a run at its owner's request, to find out how it stands with this worker's code (decision 0188). Unlike a job,
- * a replay takes no new turn, runs no step and reports nothing, so it can be repeated freely.
+ * Replays a run at its owner's request, to find out whether it works with this worker's code (decision 0188). Unlike a
+ * job, a replay takes no new turn, runs no step and reports nothing, so it can be repeated freely.
  */
 import { messageOf } from '../../../model/entity/calls/outcome.js'
 import { decode } from '../../../model/entity/values/values.js'

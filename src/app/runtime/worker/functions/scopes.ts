@@ -1,7 +1,7 @@
 /**
  * The cancellation scopes of a workflow function (decision 0120). A scope decides what can cancel the steps that are
- * asked for inside it. Each *branch* (argument) of `ctx.race` has one, whose steps are cancelled when another branch
- * wins. Each `ctx.nonCancellable` has one too, which *shields* its steps from all cancellation from outside.
+ * asked for inside it. Each branch of `ctx.race` has one, whose steps are cancelled when another branch wins. Each
+ * `ctx.nonCancellable` has one too, which shields its steps from all cancellation from outside.
  *
  * A scope follows the async context, so it includes the steps of helper functions, whichever `ctx` they use.
  */

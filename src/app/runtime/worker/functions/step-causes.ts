@@ -18,9 +18,8 @@ export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'en
 }
 
 /**
- * Derives the causes of the steps of one execution of a workflow function (decision 0147). A step's idempotency key
- * derives from its cause. If a run is repeated after a restore from a backup, the same work must get the same cause,
- * and different work a different one.
+ * Derives the causes of the steps of one execution of a workflow function (decision 0147). If a run is repeated after a
+ * restore from a backup, the same work must get the same cause, and different work a different one.
  *
  * For most steps, the name and the arguments say what they are for. An inline step (`ctx.step`) has no arguments, and
  * its body can use any variable. So it is known to do the same work only if the function has the same *history*: the
@@ -29,8 +28,8 @@ export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'en
  */
 export class StepCauses {
   /**
-   * The cause of the current round (the part of the run since the last `ctx.continueAsNew`), which is part of every
-   * step's cause. It need not be set for a replay, because the run has stored the causes of replayed steps.
+   * The cause of the current round, which is part of every step's cause. It need not be set for a replay, because the
+   * run has stored the causes of replayed steps.
    */
   round = ''
   /** Whether the function has received anything but the run's own input, and so may see something else after a restore. */

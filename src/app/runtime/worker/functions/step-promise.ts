@@ -9,9 +9,9 @@ export type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknow
  * It relies on three things that the language specifies:
  *
  * - `await` reads a promise's `constructor`, and does not call `then` if that is `Promise`.
- * - The *combinators* `Promise.race`, `any` and `all` read each promise's `constructor` once, and call `then` once. So
+ * - The combinators `Promise.race`, `any` and `all` read each promise's `constructor` once, and call `then` once. So
  *   more reads than calls of `then` mean that there was an `await`.
- * - A combinator passes the same callback to all its promises for an outcome that *decides* it, such as any result in
+ * - A combinator passes the same callback to all its promises for an outcome that decides it, such as any result in
  *   `race`, or a rejection in `all`. So if another step has called one of our callbacks, that combinator is decided.
  *
  * It sees only direct uses. It cannot see who waits for a derived promise, such as the one that an async function
@@ -128,8 +128,8 @@ const CONTENDER_PROTOTYPE = {
 }
 
 /**
- * Makes a native promise note the callbacks that it calls, as a step does. A wait can then tell that it has lost a race to
- * this *contender*, such as a condition or `ctx.sleep(…).then(…)`. Its timing stays the same.
+ * Makes a native promise note the callbacks that it calls, as a step does. A wait can then tell that it has lost a race
+ * to this contender, such as a condition or `ctx.sleep(…).then(…)`. Its timing stays the same.
  */
 export function asContender<T>(promise: Promise<T>, called: WeakSet<object>): Promise<T> {
   calledByContender.set(promise, called)

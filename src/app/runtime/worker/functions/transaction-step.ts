@@ -1,9 +1,8 @@
 /**
  * The worker's side of `ctx.transaction`, a step whose writes commit at most once (decision 0093).
  *
- * Two rows make that work. The run keeps an intent row exactly while the step is running, and the transaction commits
- * only if that row exists. The transaction also writes the step's result to a result row, from which a later attempt,
- * or the run itself, learns that it has committed.
+ * The transaction commits only if the intent row exists. From its result row, a later attempt, or the run itself,
+ * learns that it has committed.
  */
 import { outsideTransaction } from '../../../../client/transactions/callback-scope.js'
 import type { Transaction } from '../../../../client/transactions/types.js'
