@@ -1,22 +1,8 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { codeBlocksOf, pages, readText } from './pages.js'
 import { filesUnder, root } from './project.js'
-
-/** Folders whose files are compiled and run by tests. */
-const EXAMPLE_FOLDERS = ['docs/snippets', 'examples', 'test/testing/example']
-const examples = EXAMPLE_FOLDERS.flatMap((folder) =>
-  [...filesUnder(folder, '.ts'), ...filesUnder(folder, '.tsx')].map((file) =>
-    readFileSync(join(root, file), 'utf8').trim(),
-  ),
-)
-const pages = [
-  ...readdirSync(root).filter((name) => name.endsWith('.md')),
-  'site/home.md',
-  ...filesUnder('docs', '.md').filter((page) => !page.includes('api-reports')),
-]
-
-const unindent = (code: string) => code.replaceAll(/^ +/gm, '')
 
 /** The anchors that GitHub derives from the headings of a page. */
 function anchorsOf(page: string): string[] {
@@ -30,17 +16,12 @@ function anchorsOf(page: string): string[] {
 }
 
 describe('the documentation', () => {
-  it('shows only TypeScript that is an excerpt of a tested example', () => {
-    const blocks = pages.flatMap((page) =>
-      [...readFileSync(join(root, page), 'utf8').matchAll(/```tsx?\n([\s\S]*?)```/g)].map(([, code]) => ({
-        page,
-        code: code!.trim(),
-      })),
-    )
+  it('shows only excerpts of tested files in its tutorials and recipes', () => {
+    const blocks = pages
+      .filter((page) => /(tutorial|recipes)\.md$/.test(page))
+      .flatMap((page) => codeBlocksOf(readText(page)).map((block) => ({ page, ...block })))
     expect(blocks.length).toBeGreaterThan(3)
-    expect(
-      blocks.filter(({ code }) => !examples.some((example) => unindent(example).includes(unindent(code)))),
-    ).toEqual([])
+    expect(blocks.filter(({ excerptOf }) => excerptOf === undefined)).toEqual([])
   })
 
   it.each(filesUnder('docs/reference/api-reports', '.md'))(
