@@ -24,7 +24,8 @@ export { expect, it, test } from 'vitest'
 export { z } from 'zod'
 export declare const db: import('holdfast').Holdfast
 export declare const app: import('holdfast/app').RunningApp
-export declare const w: import('holdfast/app').WorkflowContext
+export declare const ctx: import('holdfast/app').WorkflowContext
+export declare const w: import('holdfast/app').GraphBuilder
 export declare const run: import('holdfast/app').Run
 `
 
