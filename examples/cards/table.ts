@@ -7,6 +7,8 @@ export const SEATS = 6
 export const ANTE = 5
 export const TURN_MS = 20_000
 export const BREAK_MS = 3_000
+/** A player who is alone has no turn to miss, so without this limit a closed page would keep its seat. */
+const ALONE_MS = 600_000
 
 export interface TableState {
   /** A player without a hand has folded, or waits for the next round. */
@@ -83,7 +85,11 @@ export const Table = entity(
         if (ctx.caller !== `wallet/${player}`) throw new RejectedError('WALLETS_ONLY')
         if (seats.length === SEATS || seats.some((seat) => seat.player === player)) throw new RejectedError('NO_SEAT')
         ctx.emit('sat', { player, chips })
-        if (ctx.state.seats.length === 2) ctx.setTimer('deal', BREAK_MS)
+        if (ctx.state.seats.length === 1) ctx.setTimer('alone', ALONE_MS)
+        if (ctx.state.seats.length === 2) {
+          ctx.cancelTimer('alone')
+          ctx.setTimer('deal', BREAK_MS)
+        }
       },
       bet(ctx, amount: number) {
         pay(ctx, amount)
@@ -111,9 +117,14 @@ export const Table = entity(
       },
     },
     timers: {
+      alone(ctx) {
+        const [seat] = ctx.state.seats
+        if (seat !== undefined) cashOut(ctx, seat)
+      },
       deal(ctx) {
         for (const seat of ctx.state.seats.filter(({ chips }) => chips < ANTE)) cashOut(ctx, seat)
         const { seats, round } = ctx.state
+        if (seats.length === 1) ctx.setTimer('alone', ALONE_MS)
         if (seats.length < 2) return
         // Randomness is fine here: this runs once, and only its events are replayed.
         const deck = shuffled()

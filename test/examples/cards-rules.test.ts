@@ -83,3 +83,10 @@ describe('the rules of the card game', () => {
       expect((await app.index(Table, 'occupied').scanPage()).rows).toEqual([{ id: 'a', players: 2 }])
     }))
 })
+
+it.each([[['ann']], [['ann', 'bob']]])('the table frees the seats of %j, who never play', (players) => {
+  const table = testEntity(Table)
+  for (const player of players) table.as(`wallet/${player}`).sit(player, 100)
+  table.advance('11m')
+  expect(table.state.seats).toEqual([])
+})

@@ -14,6 +14,9 @@ export const Race = entity(
       input: z.object({ speed: z.int().min(0).max(5) }),
       initialState: () => ({ positions: new Map<string, number>() }),
       tick(ctx, track) {
+        for (const name of track.positions.keys()) {
+          if (!ctx.present.has(name)) track.positions.delete(name) // This racer has left.
+        }
         for (const [name, { speed }] of ctx.inputs) {
           if (!track.positions.has(name) && track.positions.size === 8) continue // The race is full.
           const position = (track.positions.get(name) ?? 0) + speed

@@ -12,7 +12,12 @@ export const Table = entity(
     },
   },
   {
-    commands: { open() {} },
+    commands: {
+      open() {},
+      join(ctx) {
+        if (!ctx.present.has(ctx.caller!)) ctx.setTimer(`forfeit:${ctx.caller}`, '1m')
+      },
+    },
     views: { online: (state) => state.online },
     timers: { forfeit: (ctx, player) => ctx.emit('forfeited', player) },
     presence: {

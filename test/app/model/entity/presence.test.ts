@@ -73,6 +73,13 @@ describe('presence in testEntity', () => {
     expect(table.state.forfeited).toEqual(new Set(['ann']))
   })
 
+  it("forfeits a player of the guide's table who joins and never watches", () => {
+    const table = testEntity(Table)
+    table.as('ann').join()
+    table.advance('1m')
+    expect(table.state.forfeited).toEqual(new Set(['ann']))
+  })
+
   it('lasts through a reload, and ends after the grace period', () => {
     const room = testEntity(Room)
     room.call.open()
