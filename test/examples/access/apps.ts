@@ -261,6 +261,24 @@ const SNIPPETS: ExposingApp[] = [
     open: [{ operations: ['cart.start'], to: USERS, reason: 'This starts a cart of their own, under a generated id.' }],
   },
   {
+    file: 'docs/snippets/games/app.ts',
+    callers: PLAIN,
+    async prepare(app, victim) {
+      await app.entity('room', 'KQZMTA').as(victim).create!()
+      return { room: 'KQZMTA', matchmaker: 'casual' }
+    },
+    inputs: { 'room.input': { isTyping: true, emote: null } },
+    open: [
+      { operations: ['matchmaker.call.find'], to: USERS, reason: 'It queues only its caller.' },
+      {
+        operations: ['room.call.create', 'room.call.join', 'room.call.deal', 'room.query.players', 'room.live.moods'],
+        to: USERS,
+        reason: "A room's id is its invitation, and an existing room cannot be created again.",
+      },
+      { operations: ['room.query.hand', 'room.input'], to: USERS, reason: "These are the caller's own." },
+    ],
+  },
+  {
     file: 'docs/snippets/realtime/race.ts',
     callers: PLAIN,
     async prepare(app, victim) {

@@ -1,0 +1,7 @@
+import { workflow } from 'holdfast/app'
+
+export const parcel = workflow('parcel', async (ctx) => {
+  await ctx.step('pack', () => 'packed')
+  await ctx.waitForSignal('collected')
+  return 'sent'
+})
