@@ -1,5 +1,5 @@
 // Bundles the command line tool: without it `holdfast start` spends a fifth of its processor time on loading three hundred small modules
-// (docs/internals/decisions/0024-bundled-cli.md).
+// (docs/internals/decisions/0075-two-packages.md).
 export default {
   input: {
     main: 'cli/main.ts',

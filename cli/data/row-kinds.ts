@@ -14,7 +14,7 @@ import { contains } from '../../src/common/base/span.js'
 import { isWaiterKey } from '../../src/common/base/waiter-keys.js'
 import type { StoredRow } from './rows.js'
 
-/** What a row is a part of, which decides how a tool may copy it (decision 0149). */
+/** What a row is a part of, which decides how a tool may copy it (decision 0016). */
 export type RowKind =
   | { readonly kind: 'plain' }
   | { readonly kind: 'app' }

@@ -1,4 +1,4 @@
-/** Finds what an export of an app consists of. Everything is read from one snapshot (decision 0240). */
+/** Finds what an export of an app consists of. Everything is read from one snapshot (decision 0016). */
 import { expectName } from '../../src/app/model/entity/definition.js'
 import {
   type EntityCategory,

@@ -1,4 +1,4 @@
-// Any bytes cost a decoder of rows or frames only time and memory in proportion to their length (decision 0173).
+// Any bytes cost a decoder of rows or frames only time and memory in proportion to their length (decision 0232).
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import fc from 'fast-check'

@@ -1,5 +1,5 @@
 // Bundles the SDK, because Node takes longer to find, read and link its six hundred modules than to run them
-// (decision 0204).
+// (decision 0075).
 import { readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -90,7 +90,7 @@ function sharedModules(sdkCode) {
   return new Set([...sdkCode.keys()].filter((module) => entries.includes(module) || !needing.has(module)))
 }
 
-/** Bundles the command line tool (decision 0024) together with the other entry points, so that they share chunks. */
+/** Bundles the command line tool (decision 0075) together with the other entry points, so that they share chunks. */
 async function bundleServer(root, { cli, sdk, shared }) {
   const input = {}
   for (const [name, source] of Object.entries(cli.input)) input[`${cli.output.dir}/${name}`] = source

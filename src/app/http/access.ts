@@ -194,7 +194,7 @@ export class Access {
     this.#wasAuthorized = true
   }
 
-  /** A caller for whom a run is closed gets the same answer as if the run did not exist (decision 0202). */
+  /** A caller for whom a run is closed gets the same answer as if the run did not exist (decision 0177). */
   async #expectShared(action: Action): Promise<void> {
     try {
       await this.#expectAccepted('sharedWith', action)

@@ -37,7 +37,7 @@ export const RUN_PERMISSIONS = {
 
 /**
  * Returns the exposed operations. The default is `start` and `result`, unless signals, updates or published values are
- * listed: whoever lists only those does not mean to let clients start runs too (decision 0171).
+ * listed: whoever lists only those does not mean to let clients start runs too (decision 0177).
  */
 export function operationsOf(parts: ListedParts): readonly RunOperation[] {
   const { operations, signals, updates, published } = parts

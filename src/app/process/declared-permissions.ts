@@ -1,6 +1,6 @@
 /**
  * Holds an app under `holdfast dev` to the permissions that it declares. The development cluster has no users, so its
- * nodes allow everything, and the app's own clients make the checks that a node with TLS would make (decision 0181).
+ * nodes allow everything, and the app's own clients make the checks that a node with TLS would make (decision 0150).
  */
 import type { CallBody } from '../../client/calls/call.js'
 import { sdkObservers } from '../../client/observers.js'

@@ -1,7 +1,7 @@
 /**
  * Tells a runner whether its host is working on one input, such as a task or an HTTP request. If the host crashes
  * meanwhile, the runner blames that input and not the release. Otherwise a client that can crash a host could make a
- * good release look broken (decision 0132).
+ * good release look broken (decision 0048).
  */
 import { writeSync } from 'node:fs'
 import type { HandlerScope } from '../runtime/base/ports.js'

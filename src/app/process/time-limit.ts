@@ -1,6 +1,6 @@
 /**
  * Runs the commands and views that have blocked a host before under a time limit, so that they cannot block another
- * (decision 0132). It uses the `timeout` of `node:vm`, which can stop even an endless loop.
+ * (decision 0048). It uses the `timeout` of `node:vm`, which can stop even an endless loop.
  *
  * The time of an interrupted call is wasted, and two token buckets bound it. If over 10% of the host's time is wasted,
  * the limit shrinks. If over 50% is, calls are refused without running.

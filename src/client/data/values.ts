@@ -104,7 +104,7 @@ export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
   try {
     switch (codec) {
       case 'msgpack':
-        // Whoever may write a key can store any bytes in it, and may be trusted less than this reader (decision 0173).
+        // Whoever may write a key can store any bytes in it, and may be trusted less than this reader (decision 0232).
         checkMsgpack(bytes)
         // From a Buffer, msgpackr would return byte values as Buffers.
         return withCollections(packr.unpack(plain(bytes)), bytes)

@@ -26,7 +26,7 @@ interface ForwardingDeps {
 /**
  * Adds forwarding to a connector, for the addresses at which no node has ever answered this client. A failure at any
  * other address most likely means that its node is down, and asking the other nodes would only burden them. So such an
- * address is forwarded only on evidence of a partial partition (decision 0248).
+ * address is forwarded only on evidence of a partial partition (decision 0060).
  */
 export class ForwardingConnector implements Connector {
   readonly #deps: ForwardingDeps

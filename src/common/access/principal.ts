@@ -54,7 +54,7 @@ export class Principal implements Actor {
     return { user: this.identity.kind === 'user' ? this.user : this.from, connection: this.from }
   }
 
-  /** Whether this caller's commands are audited. Those of every user are, except the app's own (decision 0231). */
+  /** Whether this caller's commands are audited. Those of every user are, except the app's own (decision 0041). */
   auditsCalls(app: string): boolean {
     if (this.identity.kind === 'anybody') return false
     const permissions = this.identity.permissions()

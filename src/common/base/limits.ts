@@ -188,7 +188,7 @@ const defaults = {
   reportBytesMax: 512 * KiB,
   /**
    * How many of its latest splits a range lists in its snapshots. The list tells the receiver that a split in its own
-   * log is committed, and must be applied before the snapshot (decision 0014).
+   * log is committed, and must be applied before the snapshot (decision 0013).
    */
   splitsRememberedMax: 100,
   /** Ranges in one reply to a lookup of routes. */

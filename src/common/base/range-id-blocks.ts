@@ -1,7 +1,7 @@
 import type { RangeId } from './ids.js'
 
 // Range ids are divided into blocks. A recovered meta range continues in a new block, while nodes that were declared
-// lost may keep counting in the old one. So only ids of one block show which of them was allocated first (decision 0153).
+// lost may keep counting in the old one. So only ids of one block show which of them was allocated first (decision 0013).
 
 const IDS_PER_BLOCK = 1_000_000
 

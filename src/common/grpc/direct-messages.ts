@@ -1,4 +1,4 @@
-// Reads and writes the messages of a long-lived gRPC call directly on its HTTP/2 stream (decision 0104).
+// Reads and writes the messages of a long-lived gRPC call directly on its HTTP/2 stream (decision 0004).
 //
 // grpc-js passes each message through several promises and streams, which costs more than the system call that sends
 // it. It still opens, authenticates and ends the call, and it handles every message that is out of the ordinary.

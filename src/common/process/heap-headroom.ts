@@ -11,7 +11,7 @@ const V8_MAJOR_MAX = 13
 
 /**
  * Lets a small heap grow further between full garbage collections, unless `node` was started with such a flag
- * (decision 0106). This affects the whole process, so call it only in processes that Holdfast owns.
+ * (decision 0103). This affects the whole process, so call it only in processes that Holdfast owns.
  *
  * V8 lets the heap grow by only a tenth if little JavaScript data survives, but counts buffers against that allowance.
  * A node has a small heap and moves many buffers, so it would run a full collection for every few large values.

@@ -1,6 +1,6 @@
 /**
  * An app can store any number of rows where a page expects a few, and a row of 1 MiB can decode to 64 MiB. So the console
- * bounds what one page reads, whichever kind of row that is (decision 0252).
+ * bounds what one page reads, whichever kind of row that is (decision 0232).
  */
 import type { ClientCore } from '../../client/core.js'
 import { decodeOrBytes } from '../../client/data/entries.js'

@@ -14,7 +14,7 @@ export type Dismissal = 'stopped' | 'removed'
 
 /**
  * Follows the plan from inside a host, so that the host drains by itself even if its runner is paused or cut off from
- * the store (decision 0087).
+ * the store (decision 0086).
  */
 export class PlanFollower implements Assignment {
   readonly id: number

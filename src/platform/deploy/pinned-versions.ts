@@ -1,5 +1,5 @@
 /**
- * A run starts its children with the workflow versions that it started with (decision 0081). An earlier release can be
+ * A run starts its children with the workflow versions that it started with (decision 0063). An earlier release can be
  * started for a task, but not for a workflow, because its host would have to own the workflow's shards. So a release must
  * itself export the versions that open runs still need.
  */

@@ -3,7 +3,7 @@
  * write. So no runner can pose as one of another app, or read what those report (decision 0230).
  *
  * A runner of all apps has one registration and heartbeat, which the users of every app may read. So it keeps the details
- * of its hosts in a further row for each of their apps (decision 0251).
+ * of its hosts in a further row for each of their apps (decision 0230).
  */
 import { hasShape } from '../../app/runtime/base/row-shapes.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'

@@ -1,5 +1,5 @@
 /**
- * Keeps an app's secrets out of its releases, which are stored unencrypted (decision 0236). Whichever of the two arrives
+ * Keeps an app's secrets out of its releases, which are stored unencrypted (decision 0085). Whichever of the two arrives
  * second is checked, by someone who knows the secret anyway: a release by a runner, and a secret by whoever sets it.
  */
 import { HoldfastError } from '../../common/base/errors.js'

@@ -30,7 +30,7 @@ export function reportOn({ runner, id }: PlannedHost, runners: RunnerViews): Pro
   return runners.get(runner)?.processes.find((report) => report.id === id)
 }
 
-/** A crash that is traced to one input does not count, or a stranger could roll back a release (decision 0132). */
+/** A crash that is traced to one input does not count, or a stranger could roll back a release (decision 0048). */
 export function isCrashOfRelease(report: ProcessReport | undefined): boolean {
   return report?.phase === 'exited' && !report.isCausedByInput
 }

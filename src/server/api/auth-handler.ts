@@ -74,7 +74,7 @@ export function createAuthHandler(users: UserStore): AuthHandler {
     },
     deleteRole: ({ name }, call) => change(call, 'role delete', { name }, (policy) => withoutRole(policy, name)),
     dump: async (_, call) => ({ json: JSON.stringify(await users.policy(call)) }),
-    // An old export has old stamps, which would make revoked tokens valid again (decision 0253).
+    // An old export has old stamps, which would make revoked tokens valid again (decision 0041).
     async load({ json }, call) {
       const loaded = users.change(() => parseDump(json), call, { revokesTokens: true })
       return { changed: await audited(loaded, (outcome) => call.principal.logChange('auth import', outcome, {})) }

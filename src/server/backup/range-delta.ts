@@ -31,7 +31,7 @@ interface RangeDelta {
 
 /**
  * Computes from the change log how a range differs from the previous snapshot, without reading its unchanged rows
- * (decision 0058). Returns null if the log no longer reaches back to that snapshot, or a scan is cheaper.
+ * (decision 0042). Returns null if the log no longer reaches back to that snapshot, or a scan is cheaper.
  */
 export async function readRangeDelta(
   source: BackupSource,

@@ -8,7 +8,7 @@ interface Checkpoint {
 }
 
 /**
- * Converts between versions and wall times (decision 0151). A version normally bears the time of its write. But it
+ * Converts between versions and wall times (decision 0042). A version normally bears the time of its write. But it
  * stays ahead for days after the clocks were, and a backup then records the wall time at which it was taken. Between two
  * such backups the times are unknown, so both conversions err toward restoring less.
  */

@@ -400,7 +400,7 @@ export interface RangeMetadata {
   readonly lineage: Lineage | null
   /**
    * The log positions of the latest `splitsRememberedMax` splits. A replica that finds one of them in its log knows
-   * that it is committed (decision 0014).
+   * that it is committed (decision 0013).
    */
   readonly splits: readonly SplitPosition[]
   /**

@@ -46,7 +46,7 @@ export function drain(range: RangeView, projection: ProjectedCluster): ProposedO
 }
 
 /**
- * Transfers the leadership to a voter that ranks higher in the leader preference (decision 0105). A node that was
+ * Transfers the leadership to a voter that ranks higher in the leader preference (decision 0034). A node that was
  * recently unresponsive has to wait, or one that keeps crashing would take down all ranges each time.
  *
  * The operation belongs to the rule `drain`, because nodes and clients reject rule names that they do not know.

@@ -52,7 +52,7 @@ export interface MemberWalDeps {
  *
  * @throws FAILED_PRECONDITION if the WAL belongs to another directory or is newer than node.json. Files were probably mixed
  * up and the right ones may still exist, so the operator must decide.
- * @throws FAILED_PRECONDITION if the last start was that of a release older than the previous one (decision 0212).
+ * @throws FAILED_PRECONDITION if the last start was that of a release older than the previous one (decision 0117).
  * @throws FAILED_PRECONDITION if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
 export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; identity: NodeIdentity }> {
@@ -80,7 +80,7 @@ export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; id
 }
 
 /**
- * The range watermark to store before the node serves, or undefined if it must allocate one (decision 0153).
+ * The range watermark to store before the node serves, or undefined if it must allocate one (decision 0013).
  *
  * The merged spans stand in for dropped tombstones. If corruption has destroyed them, the WAL has no trace of some ranges
  * in which this node has voted, so the watermark must cover those too.

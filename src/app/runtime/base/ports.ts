@@ -94,7 +94,7 @@ export interface UserCodeRunner {
   cpuTimeMs?(): number
 }
 
-/** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */
+/** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0086). */
 export interface Assignment {
   /** The host's id in the plan. */
   readonly id: number

@@ -13,7 +13,7 @@ const POLL_INTERVAL_MS = 100
  *
  * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. The
  * wait is bounded, because most migrations change no entry, and must not take a large type's lists down (decision
- * 0260).
+ * 0110).
  */
 export class RefreshWaits {
   readonly #host: HostServices & LocalHost

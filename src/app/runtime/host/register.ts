@@ -33,7 +33,7 @@ import { ensureSalt, withSalt } from './salt.js'
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
  * if its entities lack a state field that was added without a new version and a migration, or if it is a workflow that
- * the previous release of Holdfast has never hosted (decision 0212).
+ * the previous release of Holdfast has never hosted (decision 0117).
  */
 export async function registerEntityType(
   ports: Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts,

@@ -1,5 +1,5 @@
 /**
- * Refuses the transitions that send to a full receiver (decisions 0050 and 0088).
+ * Refuses the transitions that send to a full receiver (decision 0050).
  *
  * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the transition if
  * one of its receivers is full. The caller of a refused command retries, and a refused timer waits.

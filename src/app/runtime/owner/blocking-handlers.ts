@@ -3,7 +3,7 @@
  *
  * The watchdog also quarantines the invocation, but only on its own entity. A client could hang the next host by
  * changing either the input or the entity's id. So a listed handler runs with a time limit on all entities of its type,
- * until its entry expires (decision 0132).
+ * until its entry expires (decision 0048).
  */
 import type { Holdfast } from '../../../client/types.js'
 import { keys, parseBlockingHandlerKey, type ShardKey } from '../../model/entity/rows.js'

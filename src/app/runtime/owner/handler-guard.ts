@@ -33,7 +33,7 @@ interface GuardedEntity {
 
 /**
  * Protects the host from the handlers of one entity. They run in a clean async context and under the watchdog, and
- * those that have blocked a host before are refused or get a time limit (decisions 0048 and 0132).
+ * those that have blocked a host before are refused or get a time limit (decision 0048).
  */
 export class HandlerGuard {
   /** Every load of the entity sets this. */

@@ -31,7 +31,7 @@ interface Measurement<T> {
 
 /**
  * Reports the entities of a shard that use more than half of a limit, so that an operator learns of a growing collection
- * before its commands fail (decision 0200). It also reports those that have stored NaN, which is the usual sign of a
+ * before its commands fail (decision 0089). It also reports those that have stored NaN, which is the usual sign of a
  * forgotten migration (decision 0266). Only entities in memory are checked, because no others can change.
  */
 export class StateWarnings {

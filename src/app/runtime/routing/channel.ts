@@ -115,7 +115,7 @@ export class Channel implements HostConnectionEvents {
 
 /**
  * Decodes the envelopes of a frame, in time and memory that are linear in its size. Replies need that as much as
- * requests, because the console and the CLI call the hosts of any app (decision 0173).
+ * requests, because the console and the CLI call the hosts of any app (decision 0232).
  */
 export function decodeFrame(frame: Uint8Array): unknown[] {
   // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field

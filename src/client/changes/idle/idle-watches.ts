@@ -10,7 +10,7 @@ export interface Unparked extends Pick<IdleSegment, 'after' | 'history' | 'rotat
 }
 
 /**
- * Lets the idle watches of a client share their long polls, normally one per range (decision 0099). A watch *parks* each
+ * Lets the idle watches of a client share their long polls, normally one per range (decision 0029). A watch *parks* each
  * of its segments that has caught up. A `PollGroup` then polls for it, and unparks it when one of its keys changes. The
  * watch fetches the changes itself, so a slow reader delays no other.
  */

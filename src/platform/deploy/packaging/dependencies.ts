@@ -1,4 +1,4 @@
-/** Finds the dependencies of a project that its app may load without importing them (decision 0160). */
+/** Finds the dependencies of a project that its app may load without importing them (decision 0085). */
 import { existsSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import { IGNORE_FILE } from './exclusions.js'

@@ -1,6 +1,6 @@
 /**
  * Names the compiled modules. One that may be loaded by its path is a regular file with the name that `tsc` would give
- * it, because code that lists a folder skips links, and would load a second name too (decision 0160).
+ * it, because code that lists a folder skips links, and would load a second name too (decision 0085).
  */
 import { basename, dirname, join } from 'node:path'
 import { readPackageJson, scopesOf } from './packages.js'

@@ -1,5 +1,5 @@
 /**
- * Selects the files of a release: the project's folder, and the packages that the app can reach (decision 0160). No
+ * Selects the files of a release: the project's folder, and the packages that the app can reach (decision 0085). No
  * analysis can tell which files a package reads, so each is selected whole, with all its dependencies.
  */
 import { readdirSync } from 'node:fs'
@@ -193,7 +193,7 @@ class Selector {
     if (locate(source)?.path === source) this.#loadedByPath.add(source)
   }
 
-  /** Leaves out files such as key.txt and customers.csv, unless the code names them or their folder (decision 0236). */
+  /** Leaves out files such as key.txt and customers.csv, unless the code names them or their folder (decision 0085). */
   #removeStrayFiles(): void {
     const isUsed = (file: string) =>
       this.#namedFiles.has(file) || this.#modules.has(file) || this.#app.inlined.has(file)

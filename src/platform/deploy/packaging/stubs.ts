@@ -1,7 +1,7 @@
 /**
  * No analysis finds every module that an app loads, because a folder's name may come from the environment or from a
  * library. A loader that lists such a folder would find no JavaScript, and go on without its routes or migrations. So
- * each module that `tsc` would emit, and that the release lacks, is a stub that throws (decision 0160).
+ * each module that `tsc` would emit, and that the release lacks, is a stub that throws (decision 0085).
  */
 import { dirname, extname, join, relative } from 'node:path'
 import { IGNORE_FILE } from './exclusions.js'

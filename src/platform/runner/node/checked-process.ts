@@ -7,7 +7,7 @@ const KEEP_MS = 3_000
 
 /**
  * Keeps the process that has checked a release, so that it can become that release's first host. A save in
- * `holdfast dev` then loads the app once instead of twice (decision 0255).
+ * `holdfast dev` then loads the app once instead of twice (decision 0161).
  */
 export class CheckedProcess {
   readonly #clock: Clock

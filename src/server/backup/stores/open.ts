@@ -20,7 +20,7 @@ export function keyFileOf({ backupKey }: BackupKeyOptions): string | null {
   return backupKey === undefined || backupKey === NO_KEY ? null : backupKey
 }
 
-/** A restore must not trust unencrypted backups just because its key was forgotten (decision 0254). */
+/** A restore must not trust unencrypted backups just because its key was forgotten (decision 0235). */
 export function expectKeyForRestore({ backupKey }: BackupKeyOptions): void {
   if (backupKey !== undefined) return
   const risk = 'since whoever can write to the location could have replaced them with unencrypted ones'

@@ -13,7 +13,7 @@ interface LateHeartbeatsDeps {
 }
 
 /**
- * Makes leaders send Raft heartbeats by elapsed time when this node's ticks fall behind (decision 0165). A saturated
+ * Makes leaders send Raft heartbeats by elapsed time when this node's ticks fall behind (decision 0033). A saturated
  * node counts one tick per loop iteration, while its followers count theirs at full speed. They would depose it in
  * every range that has no other traffic for an election timeout.
  */

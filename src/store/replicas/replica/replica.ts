@@ -357,7 +357,7 @@ export class Replica implements WalClient, Schedulable {
    *
    * The reason is that an unapplied entry may be a split. The child range counts on this node for a copy of its keys,
    * but until the split is applied they are part of the parent's state. A snapshot from after the split would replace
-   * that state and destroy the copy (decision 0014).
+   * that state and destroy the copy (decision 0013).
    */
   mustApplyLogBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
     return this.catchUpTo([...bookkeeping.splits, { index, term: entryTerm }])

@@ -1,4 +1,4 @@
-/** Takes long-lived runs and reused ids through a series of deploys and rollbacks (decision 0213). */
+/** Takes long-lived runs and reused ids through a series of deploys and rollbacks (decision 0188). */
 import type { App } from '../../../../src/app/index.js'
 import type { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../../entities/fleet.js'

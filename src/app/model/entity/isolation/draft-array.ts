@@ -15,7 +15,7 @@ export interface DraftAccess extends StateAccess {
  * `undoLog` the overwritten items.
  *
  * On a proxy, the built-in `shift` would wrap, log and validate every item that it moves. Moving an item within its array
- * cannot make the state invalid, so this class moves items directly in the array, behind the proxy (decision 0129).
+ * cannot make the state invalid, so this class moves items directly in the array, behind the proxy (decision 0052).
  */
 export class DraftArray extends DraftNode {
   static readonly #MOVES = new Map<string | symbol, Shortcut<DraftArray>>([

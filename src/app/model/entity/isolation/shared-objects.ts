@@ -3,7 +3,7 @@
  * changes the constant `DEFAULTS.tags`, and so leaks one user's tag to all others.
  *
  * A module-level constant looks like any new object, except that it turns up again. So we keep a shallow copy
- * (`ObjectRecord`) of every object that user code gives us, and refuse the object if it comes back changed (decision 0082).
+ * (`ObjectRecord`) of every object that user code gives us, and refuse the object if it comes back changed (decision 0052).
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'

@@ -12,7 +12,7 @@ const STATE_BYTES_MAX = 64 * 2 ** 20
 
 /**
  * Applies the deltas of a tail to its snapshot, in place, for a tool that is trusted more than the app. A few forged deltas
- * that copy the items of arrays could otherwise describe a state of any size (decision 0252).
+ * that copy the items of arrays could otherwise describe a state of any size (decision 0232).
  */
 export function storedStateOf({ snapshot, commits }: Pick<LogTail, 'snapshot' | 'commits'>): unknown {
   const deltas = commits.flatMap((commit) => commit.deltas ?? [])

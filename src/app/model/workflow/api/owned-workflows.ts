@@ -3,7 +3,7 @@ import type { RunOptions } from './types.js'
 
 /**
  * The workflows whose runs this process serves to their owners. A run without an owner would be closed to the user for
- * whom it was started, so the app's own starts must name one, or say with null that there is none (decision 0202).
+ * whom it was started, so the app's own starts must name one, or say with null that there is none (decision 0177).
  */
 export class OwnedWorkflows {
   readonly #names = new Set<string>()

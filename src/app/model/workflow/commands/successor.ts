@@ -1,5 +1,5 @@
 /**
- * Passes the unread signals of a run on to its successor (decision 0191).
+ * Passes the unread signals of a run on to its successor (decision 0122).
  *
  * A start with a signal and `reuseId` *joins* the id's run if that is open, and otherwise replaces it. Its sender cannot
  * know whether the run is about to end. So a start that joins is stored with its signal, and is carried out if the run

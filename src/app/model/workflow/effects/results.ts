@@ -1,6 +1,6 @@
 /**
  * Decides where the result of a step is stored, so that a worker encodes it once, and the run writes it once (decision
- * 0119).
+ * 0030).
  *
  * A graph keeps results in its state, so their events have them. A workflow function reads them from its journal. So
  * the bytes go straight into a row there, and the event has only their size, as `spilledBytes`.

@@ -1,5 +1,5 @@
 /**
- * Makes a run that has ended pass its unread signals on to a successor (decision 0191).
+ * Makes a run that has ended pass its unread signals on to a successor (decision 0122).
  *
  * The run sends itself the command `startSuccessor`, once nothing else keeps it from being replaced. The outbox repeats
  * that message after a crash. While it is pending, the run cannot be deleted, and other starts wait, so their signals do

@@ -1,5 +1,5 @@
 /**
- * Advances the run of a workflow function. Each round goes through three phases (decision 0121):
+ * Advances the run of a workflow function. Each round goes through three phases (decision 0120):
  *
  * - `active`: the function runs.
  * - `cleanup`: the outcome is decided, but the function still takes turns, for a limited time. After a cancel, a timeout or

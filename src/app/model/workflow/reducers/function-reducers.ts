@@ -200,7 +200,7 @@ function continued(run: FunctionRun, { at, version, target, inputVersion }: Cont
 }
 
 /**
- * Returns the stand-in with which later rounds keep track of a step's open children (decision 0193). It gets another
+ * Returns the stand-in with which later rounds keep track of a step's open children (decision 0063). It gets another
  * name, because those rounds may use the old one. Its compensation is forgotten with the round.
  */
 function leaveBehind(run: FunctionRun, step: ChildrenStep): ChildrenStep {

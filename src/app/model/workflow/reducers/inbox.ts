@@ -135,7 +135,7 @@ export function deliverableSteps(run: FunctionRun): readonly number[] {
 }
 
 /**
- * Whether a function that would end on the outcome of this step must first be offered a signal (decision 0191). For
+ * Whether a function that would end on the outcome of this step must first be offered a signal (decision 0122). For
  * example, a wait has timed out, and its signal has come before the turn in which the function returns is committed.
  *
  * No signal overtakes another signal, or an outcome that a restart delivers again.

@@ -1,5 +1,5 @@
 /**
- * Warns of a signal that a handler takes during the last steps of a workflow function (decision 0191).
+ * Warns of a signal that a handler takes during the last steps of a workflow function (decision 0122).
  *
  * Say that a debounce collects items in an array, mails them, and returns. If an item comes during the mail, its handler
  * runs, but nothing follows. The signal counts as read, although its start would have allowed a new run.

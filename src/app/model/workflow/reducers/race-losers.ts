@@ -1,5 +1,5 @@
 /**
- * Undoes the branches that have lost a `ctx.race`, in a run that goes on or has returned (decision 0192). Such a branch is
+ * Undoes the branches that have lost a `ctx.race`, in a run that goes on or has returned (decision 0120). Such a branch is
  * treated like a cancelled child: its steps are cancelled, its `finally` blocks run, and then its compensations do, one
  * at a time and starting with the last step's.
  */

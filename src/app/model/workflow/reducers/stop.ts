@@ -4,7 +4,7 @@
  * at a time, starting with the last step's.
  *
  * A child that is stuck in its own compensations holds back only the compensations of the step that started it
- * (decision 0088). The others overtake those. A compensation is *untouched* until it is started or left to an operator.
+ * (decision 0063). The others overtake those. A compensation is *untouched* until it is started or left to an operator.
  */
 
 import { allSteps, isFunctionRun, mainStepOf, type RunState, type Stop, setRunStatus, undoneBy } from '../state/run.js'

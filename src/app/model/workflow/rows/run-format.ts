@@ -1,4 +1,4 @@
-/** Every run stores the version of its format, in its first commit and in each snapshot (decision 0118). */
+/** Every run stores the version of its format, in its first commit and in each snapshot (decision 0117). */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityKey } from '../../entity/rows.js'

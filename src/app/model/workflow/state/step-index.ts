@@ -1,6 +1,6 @@
 /**
  * An index over the steps of a run. With it, the cost of an event depends on the steps that the event changes, and not
- * on how many others are open (decision 0119).
+ * on how many others are open (decision 0030).
  *
  * The index keeps the agenda, the timers, and what step-groups.ts declares: groups such as the running inline steps,
  * and totals such as the number of unsettled steps.

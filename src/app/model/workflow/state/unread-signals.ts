@@ -1,5 +1,5 @@
 /**
- * Accounts for the signals that a run has acknowledged and not read (decision 0191). When the run ends, each of them
+ * Accounts for the signals that a run has acknowledged and not read (decision 0122). When the run ends, each of them
  * goes to a successor, or stays visible as discarded.
  */
 

@@ -418,7 +418,7 @@ export class JournaledExecution {
   }
 }
 
-/** Whether a fault in the turn that has delivered an update fails only that update (decision 0184). */
+/** Whether a fault in the turn that has delivered an update fails only that update (decision 0183). */
 function undoesUpdate({ type, error, uncaughtStep }: Fault): boolean {
   if (uncaughtStep !== undefined) return false
   return type !== 'threw' || isProgrammingError(error) || error instanceof HoldfastError

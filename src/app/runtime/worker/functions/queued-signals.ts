@@ -24,7 +24,7 @@ interface QueuedSignalsDeps {
 }
 
 /**
- * Gives queued signals to the handlers that one turn sets, before `ctx.onSignal` returns (decision 0275).
+ * Gives queued signals to the handlers that one turn sets, before `ctx.onSignal` returns (decision 0122).
  *
  * The signals keep their order. Say that pause, resume and pause are queued. Setting the handler of pause delivers only
  * the first, and setting that of resume delivers the other two.

@@ -18,7 +18,7 @@ export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'en
 }
 
 /**
- * Derives the causes of the steps of one execution of a workflow function (decision 0147). If a run is repeated after a
+ * Derives the causes of the steps of one execution of a workflow function (decision 0146). If a run is repeated after a
  * restore from a backup, the same work must get the same cause, and different work a different one.
  *
  * For most steps, the name and the arguments say what they are for. An inline step (`ctx.step`) has no arguments, and

@@ -24,7 +24,7 @@ interface Observations {
 
 /**
  * Finds the nodes that cannot take a copy of a range that this node leads, so that the allocator can choose others
- * (decision 0105). It runs on the leader, because a target that is cut off from it would have nothing to report.
+ * (decision 0034). It runs on the leader, because a target that is cut off from it would have nothing to report.
  */
 export class SnapshotMonitor {
   readonly #deps: SnapshotMonitorDeps

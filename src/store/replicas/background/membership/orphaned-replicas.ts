@@ -80,7 +80,7 @@ export class OrphanedReplicas {
    * apply, it does that first, and a later notice removes it.
    *
    * The reason is that one of those entries may be a split. The new range counts on this node for a copy of its keys,
-   * but until the split is applied they belong to this replica and would be deleted with it (decision 0014).
+   * but until the split is applied they belong to this replica and would be deleted with it (decision 0013).
    */
   onRemoved({ range, replica: id, committed }: RemovedMessage): void {
     const replica = this.#deps.replicas.get(range)

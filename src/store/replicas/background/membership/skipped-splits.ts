@@ -16,7 +16,7 @@ interface SkippedSplitsDeps {
 }
 
 /**
- * Decides whether this node may create a voter for a range whose split it never applied (decisions 0013 and 0153).
+ * Decides whether this node may create a voter for a range whose split it never applied (decision 0013).
  *
  * Suppose that range [a, z) splits at m while this node is down. The node then catches up through a snapshot of the
  * parent, or finds that the parent has moved or was merged away. It never applies the split, and so never creates its

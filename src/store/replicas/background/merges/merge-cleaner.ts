@@ -47,7 +47,7 @@ export class MergeCleaner {
 
   /**
    * A lagging replica may not have applied a split that preceded the merge. The child counts on this node for a copy of
-   * its keys, which would be deleted with the replica (decision 0014). So it stays until the index shows who has those
+   * its keys, which would be deleted with the replica (decision 0013). So it stays until the index shows who has those
    * keys now, and first applies every split whose child is listed. A child that was absorbed too needs no copy.
    */
   #isDisposable(replica: Replica): boolean {

@@ -7,7 +7,7 @@ import type { NodeHeartbeatMessage } from '../../base/ports.js'
 const PARTITION_TIMEOUTS = 10
 /**
  * On an overloaded node ticks run slower than real time, which would delay failure detection. So once a peer has been
- * silent for twice the timeout in real time, half the usual number of silent ticks is enough (decision 0045).
+ * silent for twice the timeout in real time, half the usual number of silent ticks is enough (decision 0033).
  */
 const SLOWDOWN = 2
 
