@@ -1,7 +1,7 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
-import { findDifference, isEqualValue } from '../model/entity/values/equality.js'
+import { findDifference, isEqualValue, isRecord } from '../model/entity/values/equality.js'
 import { validate, validateArguments } from '../model/entity/values/schema.js'
 import { checkedHashOf } from '../model/workflow/state/value-hash.js'
 import type { Access } from './access.js'
@@ -72,6 +72,15 @@ function clientValueOf(sent: unknown, parsed: ParsedInput): ClientValue {
   }
   const checkedHash = () => (wasRead ? checkedHashOf(parsed.input) : undefined)
   return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
+}
+
+/** Whether a schema has at most added to a value, so that a rule sees everything that the client has sent. */
+export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
+  const areContainers = (isRecord(sent) && isRecord(parsed)) || (Array.isArray(sent) && Array.isArray(parsed))
+  if (!areContainers) return sent === undefined || isEqualValue(sent, parsed)
+  return Object.entries(sent).every(
+    ([key, each]) => Object.hasOwn(parsed, key) && hasKeptAll(each, Reflect.get(parsed, key)),
+  )
 }
 
 function parse<Sent, T>({ shared }: Access, what: string, sent: Sent, parseCopy: (copy: Sent) => T): ParsedInput<T> {

@@ -18,7 +18,7 @@ import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose-options.js'
-import { type ClientValue, validateClientValue } from './inputs.js'
+import { type ClientValue, hasKeptAll, validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -79,10 +79,12 @@ export function prepareStart(
       return access.change(action, async () => {
         if (request.id !== '') await access.authorizeChosenId(action)
         const labels = labelsHook && (await callLabelsHook(access, action, labelsHook))
+        // If nothing was hidden from the rule, a later schema can only add what the app itself has chosen.
+        const inputHash = hasKeptAll(input.sent, input.parsed.input) ? undefined : input.checkedHash()
         // Only the key tells a retry from a new start once the run has been deleted or replaced.
         const handle = run.forClient({
           key,
-          checked: { input: input.checkedHash(), message: prepared?.message.checkedHash() },
+          checked: { input: inputHash, message: prepared?.message.checkedHash() },
           visitor: unmetered(access.visitor),
         })
         const started = (await handle.start(input.sent, { ...options, labels })) as RunHandle

@@ -28,7 +28,7 @@ import { BURST_MS } from '../base/work-queue.js'
 import type { Router } from '../routing/router.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
-const SHED_BACKOFF = { initialMs: 2_000, maxMs: 2_000 }
+const SHED_BACKOFF = { initialMs: 250, maxMs: 2_000, factor: 4 }
 /** How long a cancellation is retried. A host closes a stalled connection much sooner, unless it is paused itself. */
 const CANCELLATION_TIMEOUT_MS = 600_000
 /** An entity is overloaded only after this many partial replies in a row. One slow handler or pause causes fewer. */
@@ -118,6 +118,8 @@ interface CallQueue extends EntityAddress {
   attempt: number
   /** How many replies in a row have left calls unanswered for lack of time. */
   partialReplies: number
+  /** Ends the wait for the retry budget, if there is one. A visitor's call must not wait behind the app's own. */
+  retryNow?: () => void
 }
 
 /**
@@ -175,6 +177,7 @@ export class RequestTracker {
     const queued = { call, pending, sinceMs: this.#ports.clock.monotonicMs() }
     queue.calls.push(queued)
     if (cancelsIfUnknown) pending.onUnknownOutcome = () => this.#cancel(queue, queued)
+    if (call.visitor !== undefined) queue.retryNow?.()
     return pending.promise
   }
 
@@ -272,7 +275,7 @@ export class RequestTracker {
       else if (!pending.isDone) {
         pending.lastFailure = reply
         const retry = () => this.#attempt(request, pending, attempt + 1)
-        if (reply.isShed) this.#retryWithinBudget(retry)
+        if (reply.isShed) this.#retryWithinBudget(attempt, retry)
         else this.#retryLater(attempt, retry)
       }
     })
@@ -330,10 +333,12 @@ export class RequestTracker {
     // A call needs no cancellation if it turns out that none of its attempts can have run.
     for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
     if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall) {
-      const isShedRetry = reply.isShed && sent.some(({ pending }) => !pending.isDone)
-      if (isShedRetry) return this.#retryWithinBudget(() => this.#send(queue))
       const attempt = queue.attempt++
-      return this.#retryLater(attempt, () => this.#send(queue))
+      const retry = () => this.#send(queue)
+      const hasVisitor = queue.calls.some(({ call, pending }) => call.visitor !== undefined && !pending.isDone)
+      if (reply.isShed && !hasVisitor) queue.retryNow = this.#retryWithinBudget(attempt, retry)
+      else this.#retryLater(attempt, retry)
+      return
     }
     queue.attempt = 0
     this.#sendSoon(queue)
@@ -348,14 +353,16 @@ export class RequestTracker {
   }
 
   /** A request that a host has shed is retried once an answer has earned that, and otherwise after a long backoff. */
-  #retryWithinBudget(action: () => void): void {
+  #retryWithinBudget(attempt: number, action: () => void): () => void {
     const retry = () => {
+      if (!this.#shedRetries.has(retry)) return
       cancelBackoff()
       this.#shedRetries.delete(retry)
       action()
     }
-    const cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, 0, SHED_BACKOFF), retry)
+    const cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, attempt, SHED_BACKOFF), retry)
     this.#shedRetries.add(retry)
+    return retry
   }
 
   /** Each answer earns two retries, as in TCP's slow start, so that a burst soon keeps the host busy again. */

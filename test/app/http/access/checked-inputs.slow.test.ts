@@ -63,25 +63,25 @@ class Shop {
   }
 }
 
-/** Each has a schema with the bonus parse the input, and returns whether the run was kept from getting it. */
-const PLACES: Record<string, (shop: Shop, input: object) => Promise<boolean>> = {
-  async 'a start on a newer host'(shop, input) {
-    await shop.deploy(payoutOf(WithBonus))
+/** Each has a later schema parse the input, and returns whether the run was kept from getting it. */
+const PLACES: Record<string, (shop: Shop, input: object, later: z.ZodType) => Promise<boolean>> = {
+  async 'a start on a newer host'(shop, input, later) {
+    await shop.deploy(payoutOf(later))
     return (await shop.start(input)).includes('VERSION_CHANGED')
   },
-  async 'a restart'(shop, input) {
+  async 'a restart'(shop, input, later) {
     await shop.deploy(payoutOf(Payment))
     await shop.start(input)
     await shop.run.cancel()
     await shop.run.result().catch(() => {})
-    await shop.deploy(payoutOf(WithBonus))
+    await shop.deploy(payoutOf(later))
     return (await shop.run.restart({ force: true }).catch(({ code }) => code)) === 'VERSION_CHANGED'
   },
-  async 'a successor'(shop, input) {
+  async 'a successor'(shop, input, later) {
     await shop.deploy(payoutOf(Payment))
     await shop.start({ cents: 0 })
     await shop.start(input, 'unread')
-    await shop.deploy(payoutOf(WithBonus))
+    await shop.deploy(payoutOf(later))
     await shop.run.signal('go')
     const isRefused = async () => JSON.stringify(await shop.run.history()).includes('access rule')
     const hasSuccessor = async () => Object((await shop.run.graph()).input).cents !== 0
@@ -92,20 +92,27 @@ const PLACES: Record<string, (shop: Shop, input: object) => Promise<boolean>> = 
 
 describe.each(Object.entries(PLACES))('%s', (_, isRefused) => {
   it('does not get a field that was hidden from the rule', async () => {
-    expect(await isRefused(new Shop(), { cents: 1, bonus: 1_000 })).toBe(true)
+    expect(await isRefused(new Shop(), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
+  })
+
+  it('gets a new default, if the rule has seen all that was sent', async () => {
+    const shop = new Shop()
+    await isRefused(shop, { cents: 1 }, Payment.extend({ isGift: z.boolean().default(false) }))
+    await shop.run.signal('go')
+    expect(await shop.run.result()).toEqual({ cents: 1, isGift: false })
   })
 
   it('gets an input that both schemas parse alike', async () => {
     const shop = new Shop()
-    expect(await isRefused(shop, { cents: 1, unknown: true })).toBe(false)
+    expect(await isRefused(shop, { cents: 1, unknown: true }, WithBonus)).toBe(false)
     await shop.run.signal('go')
     expect(await shop.run.result()).toEqual({ cents: 1 })
   })
 })
 
 it('lets a rule read the input of a graph that cannot be stored', async () => {
-  const format = (cents: number) => `${cents} cents`
-  const input = z.number().transform((cents) => ({ cents, format }))
+  const format = (cents: bigint) => `${cents} cents`
+  const input = z.number().transform((cents) => ({ cents: BigInt(cents), format }))
   const price = graph('price', { shards: 1, input }, (_, amount) => amount.format(amount.cents))
   const shop = new Shop()
   await shop.deploy(price)

@@ -63,6 +63,20 @@ it("retries the app's own calls within a budget", () =>
     expect(attempts.mock.calls.length / visits.length).toBeLessThan(5)
   }))
 
+it("does not keep a visitor waiting behind the app's own call that was shed", () =>
+  new LoadWorld(0).run(async (world) => {
+    const { host, modules, cluster } = world
+    const { http } = world.serve()
+    await http('ann')
+    const shedding = vi.spyOn(host.scheduler, 'call').mockImplementation((_client, work) => work.refuse?.())
+    const own = host.entity(modules.Account, 'ann').visit()
+    while (shedding.mock.calls.length < 3) await cluster.clock.sleep(10)
+    shedding.mockRestore()
+    const startMs = cluster.clock.now()
+    await Promise.all([own, http('ann')])
+    expect(cluster.clock.now() - startMs).toBeLessThan(100)
+  }))
+
 const OWN_CALLS: [string, boolean, (app: App) => Promise<unknown>][] = [
   ['a call', false, (app) => app.entity('account', 'a').visit!()],
   ['a call with a key', true, (app) => app.entity('account', 'a').withOptions({ idempotencyKey: 'k' }).visit!()],

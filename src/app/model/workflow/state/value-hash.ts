@@ -20,7 +20,7 @@ export function checkedHashOf(value: unknown): string {
   try {
     return hashOf([value])
   } catch {
-    return hashOf([JSON.stringify(value)])
+    return hashOf([JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? `${each}n` : each))])
   }
 }
 
