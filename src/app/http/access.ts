@@ -18,6 +18,7 @@ import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
 import { isScopedId } from '../model/entity/lifecycle/incarnation.js'
 import { ANONYMOUS_OWNER, startedByOther } from '../model/workflow/commands/owner.js'
+import { queryRun } from '../model/workflow/commands/protocol.js'
 import { rejection } from '../model/workflow/reducers/context.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
@@ -52,6 +53,8 @@ export interface AccessPolicy extends Pick<HttpHandlerOptions, 'authenticate'> {
 
 /** Estimates the memory of a feed's arguments, of which the server and the entity's host keep several forms. */
 const FEED_BYTES_PER_CHARACTER = 16
+/** A stream keeps sending for this long during a renewal, so that a rule which asks an entity does not make a game stutter. */
+const RENEWAL_GRACE_MS = 250
 const CHANGED_INPUT = 'changed its input, which is only a copy; check the input, and refuse a wrong one'
 
 /** Each of these completes the message "… is not authorized for …; ". */
@@ -67,7 +70,7 @@ const NO_CHOSEN_IDS = 'to let clients choose ids, pass a rule such as authorizeI
  */
 type Ownership = 'open' | 'foreign' | 'missing'
 
-export interface Action extends Omit<HttpAccess, 'caller' | 'address'> {
+export interface Action extends Omit<HttpAccess, 'app' | 'caller' | 'address'> {
   /** The action concerns an entity or a list of entities. Any other concerns runs, and is subject to their owners. */
   readonly isOfEntity?: true
   /** The action reads a view that is computed for each caller. */
@@ -90,6 +93,8 @@ export class Access {
   #run: { readonly id: string; readonly owner: string | null } | undefined
   /** Whether the request has passed `authorize` before, as an open stream has. */
   #wasAuthorized = false
+  /** The stream's periodic check, until it has passed. */
+  #renewal: { readonly passed: Promise<void>; readonly overdueAtMs: number } | null = null
   readonly #source: RequestSource
   readonly #policy: AccessPolicy
 
@@ -160,10 +165,16 @@ export class Access {
   }
 
   /**
-   * Checks the expiry time and a cluster permission. It calls no hook, so it is cheap enough for every event. It returns
-   * a promise only if there is a permission to check, and may throw synchronously.
+   * Checks the expiry time and a cluster permission, after waiting for a renewal that is overdue. It calls no hook, so it
+   * is cheap enough for every event. It returns a promise only if it has to wait, and may throw synchronously.
    */
-  expectValid(permission = this.#policy.permission): Promise<void> | undefined {
+  expectValid(permission?: AppVerb): Promise<void> | undefined {
+    if (this.#renewal !== null && this.shared.clock.monotonicMs() >= this.#renewal.overdueAtMs)
+      return this.#renewal.passed.then(() => this.#expectPermitted(permission))
+    return this.#expectPermitted(permission)
+  }
+
+  #expectPermitted(permission = this.#policy.permission): Promise<void> | undefined {
     this.#expectUnexpired()
     return this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
   }
@@ -226,7 +237,7 @@ export class Access {
     // A generated id is derived from a caller and its idempotency key. If somebody else took the id, that caller's
     // start would fail.
     if (this.#isIdOfOther(id)) throw this.#denial(start)
-    const owner = await this.shared.readRunOwner(this.#policy.type, id)
+    const owner = await this.#readRunOwner(id)
     if (owner === this.runOwner) return
     // Scoped ids are predictable. A client that took one first would leave the entity's work without its run.
     if (isScopedId(id)) throw this.#denial(start, SCOPED_ID)
@@ -243,7 +254,8 @@ export class Access {
   askHook<T>(name: string, action: Action, hook: (access: HttpAccess) => T | Promise<T>): Promise<T> {
     const { operation, id, name: actionName, question, input, expectRepeatable } = action
     const { address } = this.#source.ticket
-    const access = { operation, id, name: actionName, question, input, caller: this.caller, address }
+    const { app } = this.shared
+    const access = { app, operation, id, name: actionName, question, input, caller: this.caller, address }
     let hasReadInput = false
     const readInput = () => {
       hasReadInput = true
@@ -275,7 +287,7 @@ export class Access {
   async renew(action: Action, permission?: AppVerb): Promise<void> {
     if ((await this.#authenticate()) !== this.caller)
       throw new HoldfastError('UNAUTHENTICATED', 'the authentication has ended; log in again')
-    await this.expectValid(permission)
+    await this.#expectPermitted(permission)
     await this.authorize(action)
   }
 
@@ -288,12 +300,17 @@ export class Access {
   admitStream(action: Action, onDenied: (error: unknown) => void): () => void {
     const { ticket, login } = this.#source
     const release = ticket.admitWatch(this.#feedOf(action))
-    let isChecking = false
+    let failRenewal = onDenied
     const stopRenewing = login.onRenewal(() => {
-      if (isChecking) return onDenied(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
-      isChecking = true
-      this.renew(action).then(() => {
-        isChecking = false
+      if (this.#renewal !== null)
+        return failRenewal(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
+      const passed = new Promise<void>((resolve, reject) => {
+        failRenewal = reject
+        this.renew(action).then(resolve, reject)
+      })
+      this.#renewal = { passed, overdueAtMs: this.shared.clock.monotonicMs() + RENEWAL_GRACE_MS }
+      passed.then(() => {
+        this.#renewal = null
       }, onDenied)
     })
     return () => {
@@ -354,10 +371,15 @@ export class Access {
     return this.#policy.authenticate === undefined && this.caller !== null
   }
 
+  /** Returns null if the run has no owner, and undefined if it does not exist. */
+  #readRunOwner(id: string): Promise<string | null | undefined> {
+    return queryRun(this.shared.app.entity(this.#policy.type, id), 'owner')
+  }
+
   async #ownershipOf({ id, operation }: Action): Promise<Ownership> {
     if (operation === 'list') return 'foreign'
     // The stored owner decides, because the app may start a run under any id that a visitor has made up.
-    const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(this.#policy.type, id)
+    const owner = this.#run?.id === id ? this.#run.owner : await this.#readRunOwner(id)
     if (owner === undefined) return 'missing'
     this.#run = { id, owner }
     if (owner === null) return 'foreign'

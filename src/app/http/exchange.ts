@@ -1,4 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
+import type { App } from '../model/app-types.js'
 import type { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { Admission } from './admission/admission.js'
 import type { TrustedProxies } from './admission/client-address.js'
@@ -13,12 +14,11 @@ const WRITE_BYTES_MAX = 64 * 1024
 
 /** State shared by all requests of one service. */
 export interface ServiceState extends AccessHookDeps {
+  readonly app: App
   readonly streamMsMax: number
   readonly scheduler: HostScheduler
   readonly admission: Admission
   readonly proxies: TrustedProxies
-  /** Returns null if the run has no owner, and undefined if it does not exist. */
-  readRunOwner(workflow: string, id: string): Promise<string | null | undefined>
   isPaused(): boolean
   newRunId(): string
   nowMs(): number

@@ -1,6 +1,7 @@
 /** The rules by which an app says who may use what it exposes. A rule that is missing admits nobody (decision 0177). */
 import { formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { App } from '../model/app-types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -61,6 +62,8 @@ export const OPERATOR_OPERATIONS: readonly string[] = ['list', 'override', 'comp
  * A rule that is written inside `expose` gets a union instead, in which `operation` and `name` determine the type of `input`.
  */
 export interface HttpAccess {
+  /** Lets a rule ask an entity. It has the app's own rights: its calls pass no rule, and have no `ctx.caller`. */
+  readonly app: App
   /** The name that `authenticate` returned, or null for an anonymous client. */
   readonly caller: string | null
   /** The client's IP address, after any `trustedProxies`. It is null if your own server does not tell it. */
@@ -85,7 +88,8 @@ export interface HttpAccess {
 
 /**
  * Says who may do something: `'everybody'`, which includes anonymous clients, or a function that decides for each request.
- * Any result but `true` responds with 403. For an open stream, the function is called again every five seconds.
+ * Any result but `true` responds with 403, as does a `RejectedError`. Any other error responds with 503. For an open watch,
+ * the function is called again every five seconds. While it fails or hangs, the watch sends nothing.
  *
  * @example
  * ```ts

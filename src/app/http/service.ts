@@ -7,7 +7,6 @@ import { CHALLENGE } from '../../common/security/http.js'
 import type { App } from '../model/app-types.js'
 import { messageOf } from '../model/entity/calls/outcome.js'
 import { definitionOf } from '../model/entity/definition.js'
-import { queryRun } from '../model/workflow/commands/protocol.js'
 import { workflowOf } from '../model/workflow/definitions/definition.js'
 import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
@@ -104,6 +103,7 @@ export class HttpService {
     this.#options = options
     this.#origins = new OriginPolicy(options)
     this.shared = {
+      app: deps.app,
       clock: deps.clock,
       scheduler: deps.scheduler ?? new HostScheduler(deps.clock),
       limits: deps.limits,
@@ -112,7 +112,6 @@ export class HttpService {
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
       admission: new Admission(deps, options.clientLimits),
       proxies: new TrustedProxies(options.trustedProxies ?? [], deps.logger),
-      readRunOwner: (workflow, id) => queryRun(deps.app.entity(workflow, id), 'owner'),
       isPaused: () => deps.pause?.isPaused === true,
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),

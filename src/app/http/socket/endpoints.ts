@@ -9,7 +9,6 @@ import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { definitionOf, type EntityDefinition, handlerOf } from '../../model/entity/definition.js'
 import { liveViewOf } from '../../model/entity/live/definition.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
-import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
 import type { Exposure } from '../expose.js'
 import { isListExposure } from '../lists/definition.js'
@@ -105,19 +104,12 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
   const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
   const action = prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
-  const target = await makePresent(request, { type, id, view: [name, ...args], isLive })
-  return followWithRetries(request, () => sendChanges(request, target))
-}
-
-/**
- * Other users can see who is present, so the entity's host must admit the watch first. Its first value cannot serve as
- * that admission, because a live view has none until somebody is present. Returns what to watch.
- */
-async function makePresent(request: SocketRequest, target: WatchTarget): Promise<WatchTarget> {
-  const { app, access, session, signal } = request
-  const needsAdmission = session.presence.wouldHold(request)
-  if (needsAdmission)
+  const target = { type, id, view: [name, ...args], isLive } as const
+  // A live view has no value until somebody is present, so its caller is present as soon as the host admits the watch.
+  if (isLive) {
+    const { app, access, session, signal } = request
     await viewPollerOf(app).admit({ ...target, caller: access.caller, visitor: access.visitor, signal })
-  session.presence.hold(request)
-  return { ...target, isAdmitted: needsAdmission }
+    session.presence.maybeHold(request)
+  }
+  return followWithRetries(request, () => sendChanges(request, target))
 }

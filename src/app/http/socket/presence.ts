@@ -2,8 +2,6 @@
  * Makes a socket's caller present in the entities that it watches. For each of them, the server holds a lease, which it
  * renews at the entity's host while the client responds. The lease also carries the caller's input, which steers the
  * entity's real-time state.
- *
- * The session calls `expect` when a watch arrives, and `hold` once that watch has passed all checks.
  */
 import { onAbort } from '../../../common/base/abort.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
@@ -36,8 +34,8 @@ export class SocketPresence {
   readonly #deps: SocketPresenceDeps
   readonly #held = new Map<string, { readonly lease: Lease; readonly watches: Set<Watch> }>()
   readonly #inputs = new Map<string, Uint8Array>()
-  /** The watches that are still being authorized or admitted. Each promise resolves when that has ended. */
-  readonly #starting = new Map<Watch, { readonly started: Promise<void>; resolve(): void }>()
+  /** The open watches. `started` resolves once it is first known whether the watch makes its caller present. */
+  readonly #watches = new Map<Watch, { readonly started: Promise<void>; resolve(): void }>()
 
   constructor(deps: SocketPresenceDeps) {
     this.#deps = deps
@@ -49,35 +47,48 @@ export class SocketPresence {
     const started = new Promise<void>((done) => {
       resolve = done
     })
-    this.#starting.set(watch, { started, resolve })
-    onAbort(watch.signal, () => this.#onStarted(watch))
-  }
-
-  /** Whether `hold` would make the caller of this watch present. */
-  wouldHold(watch: Watch): boolean {
-    // Presence runs handlers, so a user of the cluster who may only view must not cause it.
-    return this.#starting.has(watch) && watch.access.caller !== null && watch.access.hasPermission('call')
-  }
-
-  /** Makes the caller of an admitted watch present until the watch ends. It ignores a watch that was not expected. */
-  hold(watch: Watch): void {
-    const makesPresent = this.wouldHold(watch)
-    this.#onStarted(watch)
-    if (!makesPresent) return
-    const address = { type: watch.message.type, id: watch.message.id! }
-    watch.access.auditPresence(address.id)
-    const name = nameOf(address)
-    const held = this.#held.get(name) ?? this.#acquire(address, watch.access.caller!)
-    held.watches.add(watch)
+    this.#watches.set(watch, { started, resolve })
     onAbort(watch.signal, () => {
-      held.watches.delete(watch)
-      if (held.watches.size > 0) return
-      this.#held.delete(name)
-      // A client that has ended its watch leaves at once. One that was cut off will probably reconnect, so its lease is
-      // left to expire.
-      if (watch.signal.reason === 'ended') held.lease.release()
-      else held.lease.abandon()
+      this.release(watch)
+      this.#watches.delete(watch)
     })
+  }
+
+  /** Whether this watch keeps its caller present. */
+  holds(watch: Watch): boolean {
+    return this.#held.get(nameOf(watch.message))?.watches.has(watch) === true
+  }
+
+  /** Makes the caller of a watch present, unless the watch already does, or was not expected. */
+  maybeHold(watch: Watch): boolean {
+    const { access, message } = watch
+    this.markStarted(watch)
+    if (!this.#watches.has(watch) || this.holds(watch)) return false
+    // Presence runs handlers, so a user of the cluster who may only view must not cause it.
+    if (access.caller === null || !access.hasPermission('call')) return false
+    const address = { type: message.type, id: message.id! }
+    access.auditPresence(address.id)
+    const held = this.#held.get(nameOf(address)) ?? this.#acquire(address, access.caller)
+    held.watches.add(watch)
+    return true
+  }
+
+  /** Undoes `maybeHold`. The caller stays present if another of the socket's watches holds the lease. */
+  release(watch: Watch): void {
+    this.markStarted(watch)
+    const name = nameOf(watch.message)
+    const held = this.#held.get(name)
+    held?.watches.delete(watch)
+    if (held === undefined || held.watches.size > 0) return
+    this.#held.delete(name)
+    // A client that was cut off will probably reconnect, so its lease is left to expire.
+    if (watch.signal.reason === 'lost') held.lease.abandon()
+    else held.lease.release()
+  }
+
+  /** Lets the commands that wait for this watch go ahead. */
+  markStarted(watch: Watch): void {
+    this.#watches.get(watch)?.resolve()
   }
 
   /** Sets or removes the caller's encoded input. It reaches the entity while this socket watches it. */
@@ -91,15 +102,9 @@ export class SocketPresence {
   /** Resolves once the entity's owner knows of this socket's earlier watches and inputs. */
   async whenDelivered(address: EntityAddress): Promise<void> {
     const name = nameOf(address)
-    const starting = [...this.#starting].filter(([{ message }]) => nameOf(message) === name)
-    for (const [, { started }] of starting) await started
+    const earlier = [...this.#watches].filter(([{ message }]) => nameOf(message) === name)
+    for (const [, { started }] of earlier) await started
     if (this.#held.has(name)) await leasesOf(this.#deps.app).whenDelivered(address)
-  }
-
-  /** Lets the commands that wait for this watch go ahead. */
-  #onStarted(watch: Watch): void {
-    this.#starting.get(watch)?.resolve()
-    this.#starting.delete(watch)
   }
 
   #acquire(address: EntityAddress, caller: string) {
@@ -120,5 +125,6 @@ export class SocketPresence {
 }
 
 function nameOf({ type, id }: Watch['message']): string {
-  return `${type}/${id}`
+  // The id of a watch that is refused may be any JSON, which need not convert to a string.
+  return typeof id === 'string' ? `${type}/${id}` : type
 }

@@ -2,7 +2,7 @@
  * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or edits
  * to the previous one, as JSON text.
  */
-import { MissingEntityError } from '../../model/entity/calls/outcome.js'
+import { MissingEntityError, RejectedError } from '../../model/entity/calls/outcome.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
@@ -17,15 +17,19 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0
-  const options = { ...target, caller: access.caller, visitor: session.ticket.visitor, hasValue, signal }
+  const isAdmitted = session.presence.holds(request)
+  const options = { ...target, caller: access.caller, visitor: access.visitor, hasValue, isAdmitted, signal }
   const sender = new EditSender(request, target.isLive)
   try {
     for await (const change of viewPollerOf(app).watch(options)) {
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       try {
+        // The page should not see the value from before its own arrival, so the watch then starts again.
+        if (change.isReplacement && maybeArrive(request, change)) return sendChanges(request, target)
         sender.add(change)
       } catch (error) {
+        if (error instanceof RejectedError && !target.isLive) session.presence.release(request)
         if (!(error instanceof MissingEntityError)) throw error
         // The watch goes on, so the entity's creation reaches the page at once, and waiting for it costs nothing.
         sender.discardBacklog()
@@ -38,7 +42,14 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
   } finally {
     // Edits must not follow the error that has ended the watch.
     sender.discardBacklog()
+    session.presence.markStarted(request)
   }
+}
+
+/** Makes the caller present, unless the view has no value for it: then `edits` throws the view's error. */
+function maybeArrive(request: SocketRequest, change: ViewChange): boolean {
+  change.edits()
+  return request.session.presence.maybeHold(request)
 }
 
 /**

@@ -33,12 +33,12 @@ const DONE = { done: true, value: undefined } as const
 
 export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList' | 'through'> {
   readonly view: readonly [name: string, ...args: unknown[]]
-  /** Whether `ViewPoller.admit` has accepted the watch. If its feed loses its room later, it waits instead of failing. */
-  readonly isAdmitted?: boolean
 }
 
 export interface ViewWatchOptions extends WatchTarget {
   readonly caller: string | null
+  /** Whether the host has had room for the watch before. If it has none now, the watch waits instead of failing. */
+  readonly isAdmitted?: boolean
   /** Set if the watch is made for a client of the HTTP service. */
   readonly visitor?: Visitor | undefined
   /** The last revision that the watcher of a durable view has seen. */

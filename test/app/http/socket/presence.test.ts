@@ -64,7 +64,7 @@ describe('a page that watches an entity', () => {
         const access = { caller, auditPresence() {}, hasPermission: () => caller === 'player' }
         const watch = { message: { type: 'room', id: 'a' }, access, signal: new AbortController().signal, fail() {} }
         presence.expect(watch)
-        presence.hold(watch)
+        presence.maybeHold(watch)
       }
       await world.sleep(1_000)
       expect(await log()).toEqual(['+player'])
