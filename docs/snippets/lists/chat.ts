@@ -45,7 +45,7 @@ export const Marker = entity(
 
 const userOf = (id: string) => id.slice(0, Math.max(0, id.lastIndexOf(':')))
 const isOwn = ({ caller, id }: HttpAccess) => caller === userOf(id)
-// Every user may read every room. For private rooms, look up the membership here and in the rule for posts.
+// Every user may read every room. The guide "A private chat" has rooms for members.
 const isUser = ({ caller }: HttpAccess) => caller !== null
 
 const lists = [

@@ -219,6 +219,24 @@ const SNIPPETS: ExposingApp[] = [
     ],
   },
   {
+    file: 'docs/snippets/realtime/private-chat.ts',
+    callers: PLAIN,
+    async prepare(app, victim) {
+      const room = app.entity('room', 'plans').as(victim)
+      await room.create!()
+      await room.post!('Hello')
+      return { room: 'plans', message: 'plans:1' }
+    },
+    inputs: {
+      'room.call.invite': ['cy'],
+      'room.call.kick': ['cy'],
+      'room.call.post': ['Hi'],
+      'message.list.history': ['plans'],
+    },
+    refusals: ['NO_OWNER', 'NO_MEMBER'],
+    open: [{ operations: ['room.call.create'], to: USERS, reason: 'It only tells that the name is taken.' }],
+  },
+  {
     file: 'docs/snippets/lists/lists.ts',
     callers: { victim: 'acme:ann', 'another user': 'acme:bob', 'another tenant': 'ac:ann' },
     async prepare(app, victim) {

@@ -1,0 +1,14 @@
+import type { Client, ClientError } from 'holdfast/browser'
+import type config from './private-chat.js'
+
+export function showRoom(client: Client<typeof config>, room: string, show: (line: string) => void) {
+  const onError = (error: ClientError) => show(error.code)
+  client.entity('room', room).watch('online', (users) => show(`online: ${users.join(', ')}`), { onError })
+  client
+    .lists('message')
+    .watch(
+      ['history', room],
+      ({ rows }) => show(`messages: ${rows.map(({ author, text }) => `${author}: ${text}`).join(', ')}`),
+      { onError },
+    )
+}

@@ -1,0 +1,87 @@
+// The guide "A private chat", with real pages on virtual time.
+import { expect, it } from 'vitest'
+import config, { deleteMessages, Message, Room } from '../../docs/snippets/realtime/private-chat.js'
+import { showRoom } from '../../docs/snippets/realtime/private-chat-page.js'
+import type { Client } from '../../src/browser/index.js'
+import { codeOf, SocketWorld } from '../app/http/socket/fixtures.js'
+import { scenario, upTo } from '../app/runtime/entities/fixtures.js'
+
+type Page = ReturnType<typeof openPage>
+
+function openPage(world: SocketWorld, user: string) {
+  const client = world.connect({ token: () => user }) as unknown as Client<typeof config>
+  const lines: string[] = []
+  showRoom(client, 'plans', (line) => lines.push(line))
+  return { room: client.entity('room', 'plans'), lines }
+}
+
+/** Messages have a host of their own, which a test can stop. */
+function inAnnsRoom(body: (world: SocketWorld, ann: Page) => Promise<void>): Promise<void> {
+  return scenario({ modules: [Message] }, async (fixture) => {
+    await fixture.cluster.host({ name: 'test', modules: [Room, deleteMessages] })
+    await fixture.app.index(Message, 'history').ready()
+    await fixture.app.entity(Room, 'plans').as('ann').create()
+    const world = new SocketWorld(fixture, { expose: config.expose })
+    await world.startServer()
+    const ann = openPage(world, 'ann')
+    await world.sleep(1_000)
+    await body(world, ann)
+    await world.close()
+  })
+}
+
+it('a stranger can neither read nor post, and is never seen in the room', () =>
+  inAnnsRoom(async (world, ann) => {
+    const eve = openPage(world, 'eve')
+    await ann.room.post('Hello')
+    expect(await codeOf(eve.room.post('Hi'))).toBe('NO_MEMBER')
+    await world.sleep(6_000)
+    expect(eve.lines).toEqual(['PERMISSION_DENIED', 'PERMISSION_DENIED'])
+    expect(ann.lines.toSorted()).toEqual(['messages: ', 'messages: ann: Hello', 'online: ann'])
+  }))
+
+it('an open page starts by itself after an invitation, with the newest message first', () =>
+  inAnnsRoom(async (world, ann) => {
+    const bob = openPage(world, 'bob')
+    await ann.room.post('Hello')
+    await world.sleep(1_000)
+    await ann.room.invite('bob')
+    await bob.room.post('Hi')
+    await world.sleep(5_500)
+    expect(bob.lines).toEqual(expect.arrayContaining(['online: ann, bob', 'messages: bob: Hi, ann: Hello']))
+  }))
+
+it('a member who is kicked cannot post at once, reads nothing five seconds later, and leaves', () =>
+  inAnnsRoom(async (world, ann) => {
+    await ann.room.invite('bob')
+    const bob = openPage(world, 'bob')
+    await world.sleep(1_000)
+    await ann.room.kick('bob')
+    expect(await codeOf(bob.room.post('Hi'))).toBe('NO_MEMBER')
+    await world.sleep(5_000)
+    await ann.room.post('Secret')
+    await world.sleep(4_000)
+    expect(bob.lines.slice(2)).toEqual(['PERMISSION_DENIED', 'PERMISSION_DENIED'])
+    expect(ann.lines.at(-1)).toBe('online: ann')
+  }))
+
+it('deleting the room deletes all its messages, including one that is still on its way', () =>
+  inAnnsRoom(async (world, ann) => {
+    const { app, hosts } = world.fixture
+    await Promise.all(upTo(210).map((number) => app.entity(Room, 'plans').as('ann').post(`${number}`)))
+    await world.sleep(2_000)
+    expect(await app.index(Message, 'history').count()).toBe(210)
+    hosts[0]!.crash()
+    await ann.room.post('Late')
+    await ann.room.remove()
+    await world.sleep(1_000)
+    await hosts[0]!.restart()
+    await world.sleep(10_000)
+    expect(await app.index(Message, 'history').count()).toBe(0)
+  }))
+
+it('nobody can take over the name of a deleted room', () =>
+  inAnnsRoom(async (world, ann) => {
+    await ann.room.remove()
+    expect(await codeOf(openPage(world, 'eve').room.create())).toBe('NAME_TAKEN')
+  }))
