@@ -1,5 +1,5 @@
-// Measures a multiplayer game and idle sockets, on Holdfast and on Colyseus. Each server is one process, and Holdfast also
-// has three nodes. This process runs all players, with the real client library of each system.
+// Measures a multiplayer game and idle sockets, on Holdfast and on Colyseus. Holdfast is either deployed to two runners or
+// one process, like Colyseus, and also has three nodes. This process runs all players, with the real client library of each system.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { messageOf, runCommand, type Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
@@ -15,7 +15,7 @@ import type { GameServer } from '../lib/realtime/server.js'
 import { StoreWrites } from '../lib/realtime/store-writes.js'
 import { sendResults } from '../lib/report.js'
 
-const SYSTEMS = ['holdfast', 'deployed', 'colyseus']
+const SYSTEMS = ['deployed', 'holdfast', 'colyseus']
 /** Watching the store costs CPU time, so it has its own period. */
 const WRITES_SECONDS = 3
 /** Time for the last arrivals to be committed. */
@@ -24,6 +24,7 @@ const SETTLE_MS = 2_000
 interface Options {
   readonly rooms: number
   readonly sockets: number
+  readonly private: number
   readonly seconds: number
   readonly 'warm-up': number
 }
@@ -40,9 +41,13 @@ await runCommand(
     about:
       'Measures game rooms at 20 Hz and idle sockets, and checks that a room without goals writes only its checkpoints. Needs Linux.',
     settings: {
-      systems: { value: 'holdfast,colyseus', about: `some of ${SYSTEMS.join()}; deployed is Holdfast behind a runner` },
+      systems: {
+        value: SYSTEMS.join(),
+        about: 'deployed has two runners with a host each, and holdfast is one host alone',
+      },
       rooms: { value: 60, min: 0, max: 1_000, about: `rooms of ${ROOM_PLAYERS} players; 0 skips them` },
       sockets: { value: 10_000, min: 0, max: 10_000, about: 'idle sockets; 0 skips them' },
+      private: { value: 0, min: 0, max: 10_000, about: 'how many of the idle sockets have a rule that asks an entity' },
       'warm-up': { value: 10, min: 0, max: 600, about: 'seconds of play before the rooms are measured' },
       seconds: { value: 6, min: 1, max: 600, about: 'duration of each measurement' },
     },
@@ -118,14 +123,18 @@ async function expectGoalToBeStored(db: Holdfast, bots: Bots): Promise<void> {
 }
 
 /** Memory is the growth of a new process, as the operating system sees it. So it includes uncollected garbage. */
-async function measureIdle({ start }: System, { sockets, seconds }: Options): Promise<IdleResult> {
+async function measureIdle({ start }: System, options: Options): Promise<IdleResult> {
+  const { sockets, seconds } = options
   const server = await start('idle')
   const meter = new Meter(server)
   const memoryOf = (pids: readonly number[]) => pids.reduce((sum, pid) => sum + anonymousBytes(pid), 0)
-  const before = { host: memoryOf([server.hostPid]), runner: memoryOf(server.runnerPids) }
+  const before = { host: memoryOf(server.hostPids), runner: memoryOf(server.runnerPids) }
   try {
     const startMs = performance.now()
-    await fillRooms({ players: sockets, size: LOBBY_PLAYERS }, (seat) => server.idle(seat))
+    await fillRooms({ players: sockets, size: LOBBY_PLAYERS }, (seat) => {
+      const isPrivate = seat.room * LOBBY_PLAYERS + seat.player < options.private
+      return server.idle(seat, isPrivate ? 'privateTopic' : 'topic')
+    })
     process.stderr.write(`opened ${sockets} sockets in ${Math.round((performance.now() - startMs) / 1_000)} s\n`)
     await sleep(SETTLE_MS)
     const { opened } = meter
@@ -134,7 +143,7 @@ async function measureIdle({ start }: System, { sockets, seconds }: Options): Pr
     if (meter.sockets.length < sockets)
       violations.push(`only ${meter.sockets.length} of ${sockets} sockets stayed open`)
     if (meter.opened > opened) violations.push(`idle clients reconnected ${meter.opened - opened} times`)
-    const hostBytes = memoryOf([server.hostPid]) - before.host
+    const hostBytes = memoryOf(server.hostPids) - before.host
     return { usage, hostBytes, runnerBytes: memoryOf(server.runnerPids) - before.runner, violations }
   } finally {
     meter.close()

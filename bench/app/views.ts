@@ -81,12 +81,12 @@ await runCommand(
   },
 )
 
-function cpuMsOf({ hostPid }: GameServer): number {
-  return schedulerTotals([hostPid]).cpuUs / 1_000
+function cpuMsOf({ hostPids }: GameServer): number {
+  return schedulerTotals(hostPids).cpuUs / 1_000
 }
 
-async function withPages<T>({ url }: GameServer, count: number, action: (pages: Page[]) => Promise<T>): Promise<T> {
-  const pages = Array.from({ length: count }, (_, n): Page => connect(url, { WebSocket, token: () => `user${n}` }))
+async function withPages<T>({ urls }: GameServer, count: number, action: (pages: Page[]) => Promise<T>): Promise<T> {
+  const pages = Array.from({ length: count }, (_, n): Page => connect(urls[0]!, { WebSocket, token: () => `user${n}` }))
   try {
     return await action(pages)
   } finally {

@@ -29,10 +29,14 @@ export const Room = entity(
 
 export const Lobby = entity(
   'lobby',
-  { initialState: () => ({ topic: 'welcome' }), events: {} },
+  { initialState: () => ({ topic: 'welcome', banned: new Set<string | null>([null]) }), events: {} },
   {
     commands: { open() {} },
-    views: { topic: (state) => state.topic },
+    views: {
+      topic: (state) => state.topic,
+      privateTopic: (state) => state.topic,
+      admits: (state, caller: string | null) => !state.banned.has(caller),
+    },
     presence: { onConnect() {}, onDisconnect() {} },
   },
 )
@@ -44,8 +48,12 @@ export const httpOptions = {
   expose: [
     expose(Room, { commands: ['open'], live: { views: ['world'], input: true }, authorize: 'everybody' }),
     expose(Lobby, { commands: ['open'], views: ['topic'], authorize: 'everybody' }),
+    expose(Lobby, {
+      views: ['privateTopic'],
+      authorize: ({ app, id, caller }) => app.entity(Lobby, id).query('admits', caller),
+    }),
   ],
 }
 
-/** One host, like the servers that it is compared with. */
-export default defineApp({ ...httpOptions, minHosts: 1, maxHosts: 1, memoryMb: 1_024 })
+/** A third host would start in the middle of a measurement. */
+export default defineApp({ ...httpOptions, minHosts: 1, maxHosts: 2, memoryMb: 1_024 })

@@ -39,8 +39,8 @@ export async function startColyseus(installation: string, scope: Scope): Promise
     return joined
   }
   return {
-    url,
-    hostPid: pid,
+    urls: [url],
+    hostPids: [pid],
     nodePids: [],
     runnerPids: [],
     async play(seat, onScreen) {

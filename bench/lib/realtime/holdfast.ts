@@ -8,9 +8,11 @@ import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
 import { type Client, connect } from '../../../src/browser/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { realClock as clock } from '../../../src/client/real-ports.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { freePorts } from '../../../src/common/process/free-ports.js'
 import { bundleApp } from '../../../src/platform/deploy/bundle.js'
 import { deploy } from '../../../src/platform/deploy/operations.js'
+import type { Plan } from '../../../src/platform/deploy/rows.js'
 import type config from '../apps/realtime.js'
 import { withChildren } from '../process-stats.js'
 import { forkServer, type GameServer, kill, type Seat } from './server.js'
@@ -20,7 +22,10 @@ export interface Store {
   readonly db: Holdfast
 }
 
-type Processes = Pick<GameServer, 'url' | 'hostPid' | 'runnerPids' | 'stop'>
+type Processes = Pick<GameServer, 'urls' | 'hostPids' | 'runnerPids' | 'stop'>
+
+/** With two runners, an app gets a host on each by default. */
+const RUNNERS = 2
 
 const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url))
 
@@ -32,26 +37,34 @@ export async function startSelfManaged(
   module: 'realtime' | 'views' = 'realtime',
 ): Promise<GameServer> {
   const { url, pid, kill: stop } = await forkServer('holdfast', [cluster.endpoints.join(), app, module], scope)
-  return withClients(cluster, { url, hostPid: pid, runnerPids: [], stop })
+  return withClients(cluster, { urls: [url], hostPids: [pid], runnerPids: [], stop })
 }
 
-/** Deploys the game to a runner, through whose port the players connect. */
+/** Deploys the game to two runners, through whose ports the players connect. */
 export async function startDeployed({ cluster, db }: Store, app: string, scope: Scope): Promise<GameServer> {
-  const [port] = await freePorts(1)
+  const ports = await freePorts(RUNNERS)
+  const runners = await Promise.all(ports.map((port) => startRunner(cluster, { app, port }, scope)))
+  const runnerPids = runners.map(({ pid }) => pid!)
+  const bundle = { ...(await bundleApp(pathOf('../apps/realtime.js'))), author: 'bench' }
+  await deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })
+  const hostPids = await waitUntil('each runner has one host', 60_000, async () => {
+    const plan = await db.get<Plan>(deployKeys.plan(app))
+    const ready = plan?.hosts.filter(({ phase }) => phase === 'ready')
+    const pids = withChildren(runnerPids).filter(isHost)
+    return ready?.length === RUNNERS && pids.length === RUNNERS ? pids : null
+  })
+  const stop = async () => void (await Promise.all(runners.map(kill)))
+  return withClients(cluster, { urls: ports.map((port) => `http://127.0.0.1:${port}`), hostPids, runnerPids, stop })
+}
+
+async function startRunner(cluster: ProcessCluster, { app, port }: { app: string; port: number }, scope: Scope) {
   const flags = ['-e', cluster.endpoints.join(), '--apps', app, '--spares', '0', '--http', `${app}=${port}`]
   const args = [pathOf('../../../holdfast/main.js'), 'runner', ...flags]
   const runner = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   scope.defer('a runner', () => runner.kill('SIGKILL'))
   await Promise.race([once(runner.stdout, 'data'), once(runner, 'exit')])
   runner.stdout.resume()
-  const bundle = { ...(await bundleApp(pathOf('../apps/realtime.js'))), author: 'bench' }
-  await deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })
-  const hostPid = await waitUntil('the runner has one host', 10_000, async () => {
-    const hosts = withChildren([runner.pid!]).filter(isHost)
-    return hosts.length === 1 ? hosts[0]! : null
-  })
-  const stop = () => kill(runner)
-  return withClients(cluster, { url: `http://127.0.0.1:${port}`, hostPid, runnerPids: [runner.pid!], stop })
+  return runner
 }
 
 function isHost(pid: number): boolean {
@@ -62,7 +75,8 @@ function withClients({ nodes }: ProcessCluster, processes: Processes): GameServe
   const clients: Client<typeof config>[] = []
   const connectAs = ({ room, player }: Seat) => {
     const name = `p${room}-${player}`
-    const client = connect<typeof config>(processes.url, { WebSocket, token: () => name, timeout: '1m' })
+    const url = processes.urls[player % processes.urls.length]!
+    const client = connect<typeof config>(url, { WebSocket, token: () => name, timeout: '1m' })
     clients.push(client)
     return { client, name }
   }
@@ -76,10 +90,10 @@ function withClients({ nodes }: ProcessCluster, processes: Processes): GameServe
       room.live.watch('world', ({ tick, players }) => onScreen(tick, players[name]?.sequence ?? 0))
       return (input) => room.live.setInput(input)
     },
-    async idle(seat) {
+    async idle(seat, view) {
       const lobby = connectAs(seat).client.entity('lobby', `l${seat.room}`)
       if (seat.player === 0) await lobby.open()
-      await new Promise((resolve, reject) => lobby.watch('topic', resolve, { onError: reject }))
+      await new Promise((resolve, reject) => lobby.watch(view, resolve, { onError: reject }))
     },
     async stop() {
       await processes.stop()

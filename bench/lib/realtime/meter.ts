@@ -25,8 +25,8 @@ export class Meter {
 
   /** The open connections to the server. */
   get sockets(): Socket[] {
-    const port = Number(new URL(this.#server.url).port)
-    return this.#sockets.filter((socket) => !socket.destroyed && socket.remotePort === port)
+    const ports = this.#server.urls.map((url) => Number(new URL(url).port))
+    return this.#sockets.filter((socket) => !socket.destroyed && ports.includes(socket.remotePort!))
   }
 
   /** Returns the usage during the next seconds. */
@@ -47,10 +47,10 @@ export class Meter {
   }
 
   #totals(sockets: readonly Socket[]): Usage {
-    const { hostPid, nodePids, runnerPids } = this.#server
+    const { hostPids, nodePids, runnerPids } = this.#server
     const cpuSeconds = (pids: readonly number[]) => schedulerTotals(pids).cpuUs / 1e6
     return {
-      hostCpu: cpuSeconds([hostPid]),
+      hostCpu: cpuSeconds(hostPids),
       nodesCpu: cpuSeconds(nodePids),
       runnerCpu: cpuSeconds(runnerPids),
       bytesDown: sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0),

@@ -82,7 +82,7 @@ export function printIdle(results: ReadonlyMap<string, IdleResult>, sockets: num
 const CPU_ROWS: Rows<{ readonly usage: Usage }> = {
   'CPU of the game server, % of a core': ({ usage }) => percentOf(usage.hostCpu),
   'CPU of the three nodes': ({ usage }) => percentOf(usage.nodesCpu),
-  'CPU of the runner': ({ usage }) => percentOf(usage.runnerCpu),
+  'CPU of the runners': ({ usage }) => percentOf(usage.runnerCpu),
 }
 
 type Rows<Result> = Readonly<Record<string, (result: Result) => string | number>>

@@ -6,6 +6,9 @@ import type { Input } from './rules.js'
 /** Gets the room's tick, and the sequence number of the player's last input that shows on its screen. */
 export type OnScreen = (tick: number, sequence: number) => void
 
+/** Everybody may watch `topic`. The rule of `privateTopic` asks the lobby whom it admits. Colyseus has no such rules. */
+export type LobbyView = 'topic' | 'privateTopic'
+
 export interface Seat {
   /** The number of the room or lobby. It is opened by the first player, before any other joins. */
   readonly room: number
@@ -14,15 +17,16 @@ export interface Seat {
 
 /** A running game server, and its real client library. */
 export interface GameServer {
-  readonly url: string
-  /** The process that runs the rooms, and holds the sockets. */
-  readonly hostPid: number
+  /** Clients are spread over these, as by a load balancer. */
+  readonly urls: readonly string[]
+  /** The processes that run the rooms, and hold the sockets. */
+  readonly hostPids: readonly number[]
   readonly nodePids: readonly number[]
   readonly runnerPids: readonly number[]
   /** Opens a socket, and joins a room. Returns a function that sets the player's input. */
   play(seat: Seat, onScreen: OnScreen): Promise<(input: Input) => void>
   /** Opens a socket, and resolves when it shows a lobby, in which nothing happens. */
-  idle(seat: Seat): Promise<void>
+  idle(seat: Seat, view: LobbyView): Promise<void>
   /** Ends the clients and the server. */
   stop(): Promise<void>
 }

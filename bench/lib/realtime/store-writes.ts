@@ -64,6 +64,6 @@ export class StoreWrites {
     if (isOfRooms && table === undefined) this.#shardRecords++
     else if (isOfRooms && Array.isArray(table) && table[0] === 'live')
       this.#checkpoints.set(id, (this.#checkpoints.get(id) ?? 0) + 1)
-    else if (table !== 'heartbeats') this.otherKeys.push(JSON.stringify(key))
+    else if (table !== 'heartbeats' && table !== 'appHeartbeats') this.otherKeys.push(JSON.stringify(key))
   }
 }
