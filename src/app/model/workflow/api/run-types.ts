@@ -349,7 +349,7 @@ export interface RunCounts extends Readonly<Record<RunStatus, number>>, RunCodeC
 
 /**
  * The runs that match a filter, most recently updated first. They are read in pages, so a run whose status changes
- * during the iteration may be missed. The iteration throws if a range is unavailable.
+ * during the iteration may be missed, but none is listed twice. The iteration throws if a range is unavailable.
  *
  * The repairs miss no run. They first select all matching runs, and then act on each of them once, even if
  * its status has changed since. Runs that start later are not affected.

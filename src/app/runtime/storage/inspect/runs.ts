@@ -41,6 +41,8 @@ export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'complete
 /** The statuses of unfinished runs. No other status sorts between them, so one scan of the index can cover both. */
 export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
 const SCAN_CONCURRENCY = 64
+/** A search remembers the ids of its first runs. Those that have changed during the search are the newest, and come first. */
+const REMEMBERED_RUNS_MAX = 100_000
 const ROUND_ATTEMPTS_MAX = 10
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
@@ -243,6 +245,7 @@ export async function* searchRuns(
     const lastOlder = candidates.findLastIndex((candidate) => compareRuns(candidate.run, run) < 0)
     candidates.splice(lastOlder + 1, 0, { run, source })
   }
+  const listed = new Set<string>()
   for (let remaining = limit; remaining > 0; ) {
     while (sourcesToAdvance.length > 0) await Promise.all(sourcesToAdvance.splice(-SCAN_CONCURRENCY).map(advance))
     const candidate = candidates.pop()
@@ -250,6 +253,9 @@ export async function* searchRuns(
     sourcesToAdvance.push(candidate.source)
     // Skip a run that was found twice, or a buffered one that is newer than the filter allows.
     if (compareRuns(candidate.run, last) >= 0) continue
+    // A run that has changed between two reads is also found at its former position.
+    if (listed.has(candidate.run.id)) continue
+    if (listed.size < REMEMBERED_RUNS_MAX) listed.add(candidate.run.id)
     last = candidate.run
     remaining--
     yield candidate.run
