@@ -230,7 +230,9 @@ class InMemoryEntity {
       const difference = this.#machine.isStale ? null : findDifference(loaded.state, this.#machine.state)
       if (difference !== null) {
         const rule = 'reducers must not use clocks or randomness, or change objects outside of the state'
-        throw new Error(`after a rebuild the state would differ at ${difference}: ${rule}`)
+        const advice = 'shuffle or read the time in the command, and emit the result'
+        const reason = 'because app.rebuildEntity runs them again'
+        throw new Error(`after a rebuild the state would differ at ${difference}: ${rule}, ${reason}; ${advice}`)
       }
       this.#stored = stored
       if (transition?.commit.deleted) this.#live?.onDeleted()

@@ -88,7 +88,7 @@ describe('testEntity', () => {
 
   it.each([
     ['assign', /at the key value: only reducers may change it/],
-    ['count', /would differ at \/value/],
+    ['count', /would differ at \/value.*rebuildEntity.*shuffle .* in the command, and emit the result/],
     ['map', /cannot hold .*class WeakMap/],
     ['share', /the object at .state.value.1 is also in another place/],
     ['copy', /returned a new state, which would be dropped/],
