@@ -40,6 +40,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   failedCommit: 'Retry or skip',
   missedCommit: 'Acknowledge',
   schedule: 'Show schedules',
+  leftoverSchedule: 'Show schedules',
 }
 
 export function attentionList(items: readonly AttentionItem[]): Content {
@@ -59,14 +60,14 @@ export function problemList(problems: readonly Problem[]): Content {
 export function attentionItem(problem: Problem): AttentionItem {
   const { kind, app, type, category, id, cause } = problem
   const example = id !== undefined && [
-    kind === 'schedule' ? id : entityLink({ app, type: type!, category: category! }, id),
+    kind === 'schedule' || kind === 'leftoverSchedule' ? id : entityLink({ app, type: type!, category: category! }, id),
     ': ',
   ]
   return {
     tone: toneOfProblem(problem),
     title: problemTitle(problem),
     place: type === undefined ? app : `${app} / ${typeLabel(type)}`,
-    cause: [example, kind === 'deployment' ? withCode(cause) : withoutChildIds(cause)],
+    cause: [example, kind === 'deployment' || kind === 'leftoverSchedule' ? withCode(cause) : withoutChildIds(cause)],
     repair: kind === 'unchecked' ? undefined : { label: REPAIR_LABELS[kind], url: repairUrl(problem) },
   }
 }
@@ -198,6 +199,7 @@ function repairUrl({ kind, app, type, id }: Problem): string {
     case 'missedCommit':
       return '/consumers'
     case 'schedule':
+    case 'leftoverSchedule':
       return '/schedules'
   }
 }

@@ -287,6 +287,8 @@ export interface HostRow {
   }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
+  /** The names of the schedules in the host's code. Hosts of 0.5.0 do not tell them. */
+  readonly schedules?: readonly string[]
   /** For a host that a runner has started, its id in the plan and its generation. */
   readonly planned?: { readonly id: number; readonly generation: number }
   /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */

@@ -41,6 +41,7 @@ export const isHostRow = withFields({
   protocols: optional(listOf(isCount)),
   entityTypes: listOf(withFields({ type: isString, schemaVersion: isCount, indexes: optional(isStrings) })),
   taskIds: isStrings,
+  schedules: optional(isStrings),
   planned: optional(withFields({ id: isCount, generation: isCount })),
   livenessTimeoutMs: isNumber,
   silentSinceMs: orNull(isNumber),

@@ -1,13 +1,13 @@
 /**
  * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the scheduler, has them all.
  */
-import type { Logger } from '../../../common/base/ports.js'
 import type { Command } from '../../model/entity/calls/typed-commands.js'
 import { expectName } from '../../model/entity/definition.js'
 import { acceptsGeneration, SCHEDULER, schedulerCommands } from '../../model/schedule/scheduler.js'
 import { requireSchedule } from '../../model/schedule/state.js'
 import type { Schedule, ScheduleHandle } from '../../model/schedule/types.js'
-import { readSchedulerState } from '../storage/inspect/schedules.js'
+import type { AppPorts } from '../base/ports.js'
+import { adviceOnLeftover, readSchedulerState } from '../storage/inspect/schedules.js'
 import { type AppContext, callBuiltIn } from './built-in.js'
 
 /** Long enough for the scheduler to move away from a host that has crashed. */
@@ -40,13 +40,22 @@ export function scheduleHandle(context: AppContext, schedule: Schedule | string)
  */
 export async function registerSchedules(
   context: AppContext,
-  logger: Logger,
-  generation: number,
+  { logger, generation = 0 }: Pick<AppPorts, 'logger' | 'generation'>,
   schedules: readonly Schedule[],
+  hostedTypes: ReadonlyMap<string, unknown>,
 ): Promise<void> {
   const { app } = context.directory
+  const stored = await readSchedulerState(context.db, app)
+  const isDeployed = generation > 0 || stored.generation > 0
+  for (const { name, workflow, isPaused } of stored.schedules.values()) {
+    if (isDeployed || isPaused || !hostedTypes.has(workflow) || schedules.some((each) => each.name === name)) continue
+    logger.log(
+      'warn',
+      `the schedule ${name} still starts ${workflow}, but this host lacks it; ${adviceOnLeftover(app, name)}`,
+    )
+  }
   if (generation === 0 && schedules.length === 0) return
-  if (acceptsGeneration(await readSchedulerState(context.db, app), generation)) {
+  if (acceptsGeneration(stored, generation)) {
     const call = schedulerCommands.register({ generation, definitions: schedules })
     await callBuiltIn({ ...context, timeoutMs: REGISTER_TIMEOUT_MS }, SCHEDULER, call)
   } else if (generation === 0)

@@ -27,6 +27,7 @@ import {
   shardNumber,
 } from '../../model/entity/rows.js'
 import { WARNED_ENTITIES_MAX } from '../../model/entity/state/usage.js'
+import { readRegistry } from '../routing/registry.js'
 import { describeNotReady, readIndexStatuses } from '../storage/indexes/status.js'
 import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'
@@ -39,7 +40,7 @@ import {
   shardsOf,
 } from '../storage/inspect/lists.js'
 import { readStuckReason, searchRuns } from '../storage/inspect/runs.js'
-import { readSchedules } from '../storage/inspect/schedules.js'
+import { adviceOnLeftover, readSchedulerState, readSchedules } from '../storage/inspect/schedules.js'
 
 const CONCURRENT_SHARDS = 32
 
@@ -60,6 +61,7 @@ const NAMES = {
   failedCommit: ['commit that cannot be consumed', 'commits that cannot be consumed'],
   missedCommit: ['missed commit', 'missed commits'],
   schedule: ['failing schedule', 'failing schedules'],
+  leftoverSchedule: ['leftover schedule', 'leftover schedules'],
 } as const
 
 export type ProblemKind = keyof typeof NAMES | 'deployment' | 'noHost' | 'overloaded' | 'unchecked'
@@ -107,7 +109,7 @@ const CHECKS: Record<EntityCategory, readonly Check[]> = {
   ],
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
-  scheduler: [findFailingSchedules, ...COMMON_CHECKS],
+  scheduler: [findFailingSchedules, findLeftoverSchedules, ...COMMON_CHECKS],
   limiter: COMMON_CHECKS,
 }
 
@@ -254,6 +256,21 @@ async function findFailingSchedules({ db }: ProblemQuery, { app }: RegisteredTyp
   if (first === undefined) return []
   const cause = `its last run has failed: ${first.lastRun!.error ?? 'see the run'}`
   return [{ kind: 'schedule', count: failing.length, id: first.name, cause }]
+}
+
+/** Finds the schedules that no self-managed host has, although one runs their workflow. */
+async function findLeftoverSchedules({ db }: ProblemQuery, { app }: RegisteredType): Promise<Finding[]> {
+  const [{ generation, schedules }, registry] = await Promise.all([readSchedulerState(db, app), readRegistry(db, app)])
+  const hosts = [...registry.hosts.values()].filter((host) => host.silentSinceMs === null && host.schedules)
+  const types = hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type))
+  const names = hosts.flatMap((host) => host.schedules)
+  const leftovers = [...schedules.values()].filter(
+    ({ name, workflow, isPaused }) => !isPaused && types.includes(workflow) && !names.includes(name),
+  )
+  const [first] = leftovers
+  if (first === undefined || generation > 0) return []
+  const cause = `it still starts ${first.workflow}, but no running host has it; ${adviceOnLeftover(app, first.name)}`
+  return [{ kind: 'leftoverSchedule', count: leftovers.length, id: first.name, cause }]
 }
 
 /** Having no host is a problem only while there is work to do. A consumer's work shows as lag. */

@@ -184,6 +184,7 @@ interface Hosting {
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
   readonly listener: HostListener
+  readonly schedules: readonly Schedule[]
 }
 
 /** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
@@ -281,7 +282,7 @@ class AppImpl implements App {
           await owner.close(0)
           throw error
         })
-      this.#hosting = { owner, inbound, listener }
+      this.#hosting = { owner, inbound, listener, schedules }
       this.#sampler = new LoadSampler(owner)
       ports.metrics?.setGaugeSource(new HostGauges(owner))
     }
@@ -302,8 +303,7 @@ class AppImpl implements App {
         this.#hosting?.owner.dispatcher.tick()
       }),
     )
-    if (definitions.has(SCHEDULER.type))
-      await registerSchedules(this.#context, ports.logger, ports.generation ?? 0, schedules)
+    if (definitions.has(SCHEDULER.type)) await registerSchedules(this.#context, ports, schedules, definitions)
   }
 
   /** Here and below, `never` satisfies the generic signatures of `App`, which give users the precise types. */
@@ -472,7 +472,7 @@ class AppImpl implements App {
   /** Writes this host's heartbeat with its current load, and its registration if that is missing. */
   async #publish(): Promise<void> {
     if (this.#hasLeft || this.#hosting === null) return
-    const { owner, listener } = this.#hosting
+    const { owner, listener, schedules } = this.#hosting
     const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion, indexes }) => ({
       type,
       schemaVersion,
@@ -494,6 +494,7 @@ class AppImpl implements App {
         protocols: [HOST_PROTOCOL_VERSION],
         entityTypes,
         taskIds,
+        schedules: schedules.map(({ name }) => name),
         livenessTimeoutMs,
         silentSinceMs: null,
         ...(assignment && { planned: { id: assignment.id, generation } }),

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, type Occurrence, schedule } from '../../../../src/app/index.js'
-import { errorOf, scenario } from '../entities/fixtures.js'
+import { readTypeProblems } from '../../../../src/app/runtime/diagnostics/problems.js'
+import { readEntityTypes } from '../../../../src/app/runtime/storage/inspect/lists.js'
+import { errorOf, type Fixture, scenario } from '../entities/fixtures.js'
 
 it('self-managed hosts share a schedule, and miss no occurrence when they crash', () => {
   const times = new Set<number>()
@@ -70,4 +72,47 @@ describe('a schedule whose run stays open', () => {
       expect(await run.result()).toBe(7)
       expect(await errorOf(handle.resume())).toMatch(/^NOT_FOUND/)
     }))
+})
+
+describe('a schedule that a self-managed host lacks', () => {
+  const ADVICE = '`holdfast schedule delete old --app test`'
+  const report = fn('report', { shards: 1 }, () => {})
+  const named = (name: string) => schedule(name, { cron: '0 0 1 7 *' }, report)
+  const modules = [report, named('old')]
+
+  async function problemsOf({ cluster: { db }, app }: Fixture): Promise<string> {
+    const scheduler = (await readEntityTypes(db, ['test'])).find(({ category }) => category === 'scheduler')!
+    const problems = await readTypeProblems({ db, nowMs: app.nowMs() }, scheduler)
+    return problems.map(({ cause }) => cause).join()
+  }
+
+  it.each([
+    ['renamed', [report, named('new')], true],
+    ['removed', [report], true],
+    ['kept', modules, false],
+    ['in another part of the app', [fn('other', { shards: 1 }, () => {})], false],
+  ])('is reported only if the host has its workflow, and never stopped: %s', (_, next, isReported) =>
+    scenario({ modules }, async (fixture) => {
+      const host = await fixture.cluster.host({ name: 'test', modules: next })
+      await fixture.hosts[0]!.close()
+      expect(host.logs.join().includes(ADVICE)).toBe(isReported)
+      expect((await problemsOf(fixture)).includes(ADVICE)).toBe(isReported)
+      expect(await fixture.app.schedule('old').status()).toMatchObject({ nextAt: expect.any(Number) })
+    }),
+  )
+
+  it('is no problem while another host has it', () =>
+    scenario({ modules }, async (fixture) => {
+      await fixture.cluster.host({ name: 'test', modules: [report] })
+      expect(await problemsOf(fixture)).toBe('')
+    }))
+
+  it.each(['delete', 'pause'] as const)('is no problem after a %s', (repair) =>
+    scenario({ modules }, async (fixture) => {
+      await fixture.cluster.host({ name: 'test', modules: [report] })
+      await fixture.hosts[0]!.close()
+      await fixture.app.schedule('old')[repair]()
+      expect(await problemsOf(fixture)).toBe('')
+    }),
+  )
 })

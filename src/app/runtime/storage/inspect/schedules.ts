@@ -19,3 +19,8 @@ export async function readSchedulerState(db: Holdfast, app: string): Promise<Sch
   const key: EntityKey = { shard: { app, type: SCHEDULER.type, number: 0 }, id: SCHEDULER.id }
   return new EntityMachine(scheduler, key, (await readTail(db, key)).tail, appLimits).state as SchedulerState
 }
+
+/** Only a deploy deletes the schedules that the code no longer has, because a self-managed host may run a part of the app. */
+export function adviceOnLeftover(app: string, name: string): string {
+  return `if you have renamed or removed it, run \`holdfast schedule delete ${name} --app ${app}\``
+}
