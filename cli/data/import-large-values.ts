@@ -6,7 +6,7 @@ import {
 } from '../../src/client/buckets/stored-rows.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { remainingTtlOf, type StoredRow } from './rows.js'
+import { type StoredRow, ttlOptionOf } from './rows.js'
 
 /** A head takes about a kilobyte of memory, and stands for at least 256 KiB of input. */
 const HEADS_MAX = 1_000_000
@@ -37,7 +37,7 @@ export class LargeValueImport {
     const pending = this.#heads.get(layout.name + id)!
     // The copy writes its own record and lease.
     if (part === null || pending === 'stored') return
-    if (part === 0) this.#copy = new LargeValueCopy(this.#db, pending.value, remainingTtlOf(pending.row))
+    if (part === 0) this.#copy = new LargeValueCopy(this.#db, pending.value, ttlOptionOf(pending.row))
     if (this.#copy === null) throw incompleteValueError(pending.value)
     await this.#copy.write(bytes)
     if (part < pending.value.head.parts - 1) return

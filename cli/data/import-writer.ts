@@ -8,7 +8,7 @@ import { invalidArgument } from '../../src/common/base/arguments.js'
 import { assertNever } from '../../src/common/base/assert.js'
 import { LargeValueImport } from './import-large-values.js'
 import { kindOf } from './row-kinds.js'
-import { remainingTtlOf, type StoredRow } from './rows.js'
+import { type StoredRow, ttlOptionOf } from './rows.js'
 import { appRowError, expectWritable } from './write-guard.js'
 
 export interface ImportWrite {
@@ -64,7 +64,7 @@ export class ImportWriter {
   }
 
   #put(row: StoredRow): Promise<unknown> {
-    return this.#db.put(row.key, row.value, { codec: row.codec, raw: true, ...remainingTtlOf(row) })
+    return this.#db.put(row.key, row.value, { codec: row.codec, raw: true, ...ttlOptionOf(row) })
   }
 
   /** The row is either garbage that a sweep will delete, or ordinary data. It must not change a value that is stored. */

@@ -29,8 +29,8 @@ export function formatRow({ codec, key, value, expiresAt }: StoredRow): string {
 }
 
 /** Returns the option that gives a copy of the row the same deadline. If that has passed, the copy expires at once. */
-export function remainingTtlOf({ expiresAt }: StoredRow): { readonly ttl?: `${number}ms` } {
-  return expiresAt === undefined ? {} : { ttl: `${Math.max(1, expiresAt - Date.now())}ms` }
+export function ttlOptionOf({ expiresAt }: StoredRow): { readonly ttl?: Date } {
+  return expiresAt === undefined ? {} : { ttl: new Date(expiresAt) }
 }
 
 function roundTrips(json: string, codec: Codec, value: Uint8Array): boolean {

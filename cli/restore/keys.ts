@@ -14,13 +14,11 @@ import { keySpan } from '../../src/common/base/span.js'
 import type { BackupExtract } from '../../src/server/backup/extract.js'
 import type { KeySpan } from '../../src/server/backup/source.js'
 import { kindOf } from '../data/row-kinds.js'
-import { remainingTtlOf, type StoredRow } from '../data/rows.js'
+import { type StoredRow, ttlOptionOf } from '../data/rows.js'
 import { showKey } from '../input/keys.js'
 import type { ItemOutcome, RestoreItem, RestoreOptions } from './types.js'
 
 const SPANS_PER_LOAD = 10_000
-/** A TTL is sent as a duration, so a restored key's deadline differs from the original by the time that the write took. */
-const DEADLINE_TOLERANCE_MS = 60_000
 
 /** Restores everything but entities: plain keys, the rows of tables and the values of buckets. */
 export class KeyRestorer {
@@ -90,7 +88,7 @@ export class KeyRestorer {
     const current = await this.#db.getEntry<Uint8Array>(row.key, { raw: true })
     const outcome = outcomeOf(compare(current, row, large), options)
     if (options.dryRun || outcome.status === 'unchanged' || outcome.status === 'conflict') return outcome
-    const write = { ifVersion: current?.version ?? 0, ...remainingTtlOf(row) }
+    const write = { ifVersion: current?.version ?? 0, ...ttlOptionOf(row) }
     if (large === null) await this.#db.put(row.key, row.value, { ...write, codec: row.codec, raw: true })
     else {
       const copy = new LargeValueCopy(this.#db, large, write)
@@ -107,7 +105,7 @@ function partsOf({ layout, head }: LargeValue): KeySpan {
 
 function compare(current: StoredRow | undefined, row: StoredRow, large: LargeValue | null): ExistingRow {
   if (current === undefined) return 'missing'
-  if (Math.abs((current.expiresAt ?? 0) - (row.expiresAt ?? 0)) > DEADLINE_TOLERANCE_MS) return 'different'
+  if (current.expiresAt !== row.expiresAt) return 'different'
   if (large === null)
     return current.codec === row.codec && Buffer.compare(current.value, row.value) === 0 ? 'equal' : 'different'
   const head = parseHead(current)

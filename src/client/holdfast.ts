@@ -249,7 +249,7 @@ export class HoldfastClient implements Holdfast {
 
   async expire(
     key: KeyInput,
-    ttl: Duration | null,
+    ttl: Duration | Date | null,
     options: ExpireOptions = {},
   ): Promise<{ updated: boolean; version: number }> {
     expectOutsideTransaction('db.expire')

@@ -488,7 +488,7 @@ export interface Holdfast {
    */
   increment(key: KeyInput, by?: number, options?: IncrementOptions): Promise<number>
   /**
-   * Makes `key` expire after `ttl` from now, or never if that is null, without sending its value. This is a write like
+   * Makes `key` expire after `ttl` from now, at a Date, or never for null, without sending its value. This is a write like
    * any other: the key gets a new version, and watchers receive its value with the new `expiresAt`. A key that is missing
    * or has expired stays so.
    *
@@ -501,7 +501,7 @@ export interface Holdfast {
    */
   expire<Options extends ExpireOptions & StrictOptions<Options, ExpireOptions>>(
     key: KeyInput,
-    ttl: Duration | null,
+    ttl: Duration | Date | null,
     options?: Options,
   ): Promise<{ updated: boolean; version: number }>
   /**

@@ -7,7 +7,7 @@ import type { Codec } from '../../common/protocol/codecs.js'
 import { ConditionFailedError, conditionsOf } from '../data/conditions.js'
 import type { Entry } from '../data/entries.js'
 import { encodeKey } from '../data/keys.js'
-import { ttlMsOf } from '../data/ttl.js'
+import { expiryOf } from '../data/ttl.js'
 import { decodeValue, encodeLargeValue } from '../data/values.js'
 import { cancelled } from '../errors.js'
 import { checkOptions } from '../options.js'
@@ -95,7 +95,7 @@ export class BucketClient implements Bucket {
 
   async expire(
     key: BucketKey,
-    ttl: Duration | null,
+    ttl: Duration | Date | null,
     options: BucketChangeOptions = {},
   ): Promise<{ updated: boolean; version: number }> {
     checkOptions('bucket.expire', options)
@@ -177,7 +177,7 @@ export class BucketClient implements Bucket {
   async #upload(key: BucketKey, source: Source, codec: Codec, options: BucketWriteOptions) {
     // Mistakes must show before the source is consumed.
     conditionsOf(encodeKey(this.#context.layout.head(key)), options, 'msgpack')
-    ttlMsOf(options)
+    expiryOf(options)
     // A program may exit right after its upload, so this is its chance to delete what earlier ones have left.
     requestSweep(this.#context)
     const upload = new Upload(this.#context, structuredClone(key), options)

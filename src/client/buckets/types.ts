@@ -178,14 +178,14 @@ export interface Bucket {
    */
   delete(key: BucketKey, options?: BucketChangeOptions): Promise<{ deleted: boolean; version: number }>
   /**
-   * Makes `key` expire after `ttl` from now, or never if that is null. It rewrites no parts, but changes the version.
+   * Makes `key` expire after `ttl` from now, at a Date, or never for null. It rewrites no parts, but changes the version.
    *
    * @returns Whether the key existed, and the version of the write.
    * @throws ConditionFailedError if `ifVersion` does not hold.
    */
   expire(
     key: BucketKey,
-    ttl: Duration | null,
+    ttl: Duration | Date | null,
     options?: BucketChangeOptions,
   ): Promise<{ updated: boolean; version: number }>
   /** Iterates over entries in key order, loading one large value at a time. Each is whole, but they are no snapshot. */

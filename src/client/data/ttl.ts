@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
+import type { Expiry } from '../../common/protocol/writes.js'
 
 /** As a Unix time in milliseconds, this is in 2001. As a TTL, it would be 31 years. */
 const TIMESTAMP_MIN = 1e12
@@ -10,21 +11,27 @@ const TIMESTAMP_MIN = 1e12
  */
 export interface TtlOptions {
   /**
-   * Deletes the key after this time, from 1 ms to 100 years, measured by the cluster's clock. A put replaces the key's
-   * expiry, so a put without `ttl` removes it. An increment sets it only when it creates the key. A number
-   * large enough to be a timestamp, such as `Date.now() + 60_000`, is rejected.
+   * Deletes the key after this time, or at this Date, by the cluster's clock. That is 1 ms to 100 years from now, and a Date
+   * outside these bounds counts as the nearer one. A put replaces the key's expiry, so a put without `ttl` removes it, and
+   * one with `new Date(entry.expiresAt)` keeps it. An increment sets it only when it creates the key. A number large enough
+   * to be a timestamp, such as `Date.now() + 60_000`, is rejected.
    *
    * Only a follower or stale read can see a key that had expired when it began. The key is usually deleted within
    * 100 ms, and watchers receive that delete. {@link Holdfast.expire} changes the TTL of an existing key.
    *
    * @defaultValue no expiry
    */
-  readonly ttl?: Duration
+  readonly ttl?: Duration | Date
 }
 
-/** Validates the `ttl` option, and converts it to milliseconds. */
-export function ttlMsOf({ ttl }: TtlOptions): number | undefined {
+/** Validates the `ttl` option. */
+export function expiryOf({ ttl }: TtlOptions): Expiry {
+  if (ttl instanceof Date) {
+    if (Number.isNaN(ttl.getTime()))
+      throw invalidArgument('ttl', String(ttl), 'a valid Date; a key without a TTL has no expiresAt')
+    return { expiresAt: Math.max(0, ttl.getTime()) }
+  }
   if (typeof ttl === 'number' && ttl >= TIMESTAMP_MIN)
-    throw invalidArgument('ttl', ttl, "a length of time such as '30m', not a timestamp")
-  return ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1 })
+    throw invalidArgument('ttl', ttl, "a length of time such as '30m', not a timestamp; for a deadline, pass a Date")
+  return { ttlMs: ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1 }) }
 }

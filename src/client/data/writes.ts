@@ -8,7 +8,7 @@ import { type ConditionOptions, conditionsOf } from './conditions.js'
 import type { RawOptions } from './entries.js'
 import { encodeKey, type KeyInput } from './keys.js'
 import { expectNoTableKey } from './table-keys.js'
-import { type TtlOptions, ttlMsOf } from './ttl.js'
+import { expiryOf, type TtlOptions } from './ttl.js'
 import { encodeValue, isCodec, unknownCodec } from './values.js'
 
 // Converts the operations of single calls, batches and transactions to their protocol form.
@@ -19,23 +19,24 @@ export function putWrite(key: KeyInput, value: unknown, options: WriteOptions & 
   const codec = codecOf(options, defaultCodec)
   const encoding = options.raw === true ? 'bytes' : codec
   const stored = expectNoTableKey(encodeKey(key))
-  return { kind: 'put', key: stored, codec, value: encodeValue(value, encoding), ttlMs: ttlMsOf(options) }
+  const { ttlMs, expiresAt } = expiryOf(options)
+  return { kind: 'put', key: stored, codec, value: encodeValue(value, encoding), ttlMs, expiresAt }
 }
 
 export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions, defaultCodec: Codec): Increment {
   const codec = codecOf(options, defaultCodec)
   if (!Number.isSafeInteger(by)) throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
-  return { kind: 'increment', key: expectNoTableKey(encodeKey(key)), by: by as number, codec, ttlMs: ttlMsOf(options) }
+  return { kind: 'increment', key: expectNoTableKey(encodeKey(key)), by: by as number, codec, ...expiryOf(options) }
 }
 
 export function deleteWrite(key: KeyInput): Delete {
   return { kind: 'delete', key: expectNoTableKey(encodeKey(key)) }
 }
 
-export function expireWrite(key: KeyInput, ttl: Duration | null): Expire {
+export function expireWrite(key: KeyInput, ttl: Duration | Date | null): Expire {
   // A missing argument must not make the key permanent.
   if (ttl === undefined) throw invalidArgument('ttl', ttl, 'a duration, or null to remove the TTL')
-  return { kind: 'expire', key: expectNoTableKey(encodeKey(key)), ttlMs: ttl === null ? undefined : ttlMsOf({ ttl }) }
+  return { kind: 'expire', key: expectNoTableKey(encodeKey(key)), ...(ttl !== null && expiryOf({ ttl })) }
 }
 
 export function checkOf(guard: ConditionOptions & { readonly check: KeyInput }, codec: Codec): readonly Condition[] {

@@ -96,10 +96,10 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#buffer([incrementWrite(key, more.length === 0 ? 1 : by, options, this.#deps.codec)])
   }
 
-  expire(key: KeyInput, ttl: Duration | null, ...extra: unknown[]): Promise<boolean> {
+  expire(key: KeyInput, ttl: Duration | Date | null, ...extra: unknown[]): Promise<boolean> {
     return this.#trackWrite(async () => {
       expectNoExtraArguments('tx.expire', extra, 'pass a condition to tx.check')
-      const { key: stored, ttlMs } = expireWrite(key, ttl)
+      const { key: stored, ttlMs, expiresAt } = expireWrite(key, ttl)
       const earlier = this.#writes.get(stored)
       const [row] = await this.getRows([stored])
       if (this.#writes.get(stored) !== earlier) {
@@ -107,7 +107,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
         throw new HoldfastError('INVALID_ARGUMENT', message)
       }
       if (!row) return false
-      this.#buffer([{ kind: 'put', key: stored, codec: row.codec, value: row.value, ttlMs }])
+      this.#buffer([{ kind: 'put', key: stored, codec: row.codec, value: row.value, ttlMs, expiresAt }])
       return true
     })
   }

@@ -72,10 +72,10 @@ export interface Transaction extends Reader {
   /** Adds `by` (1 if omitted) to the integer under `key`. It reads nothing, so concurrent increments do not conflict. */
   increment(key: KeyInput, by?: number, options?: TransactionWriteOptions): void
   /**
-   * Makes `key` expire after `ttl` from the commit, or never if that is null, and returns whether it exists. Unlike
+   * Makes `key` expire after `ttl` from the commit, at a Date, or never for null, and returns whether it exists. Unlike
    * {@link Holdfast.expire}, this reads the value and writes it again. Await it before other writes to the key.
    */
-  expire(key: KeyInput, ttl: Duration | null): Promise<boolean>
+  expire(key: KeyInput, ttl: Duration | Date | null): Promise<boolean>
   /** Deletes all keys of a span, and returns their number. Each counts as a write. Await it before other writes. */
   deleteRange(span: SpanOptions): Promise<number>
   /**

@@ -14,13 +14,18 @@ export type Write = ValueWrite | Expire
 /** The writes that a batch may combine. */
 export type ValueWrite = Put | Delete | Increment
 
-export interface Put {
+/** When a key is deleted. At most one field is set. With neither, the key never expires, even if it had a TTL. */
+export interface Expiry {
+  readonly ttlMs?: number | undefined
+  /** Only requests have this. The leader logs it as a TTL, with `withRelativeTtl`. */
+  readonly expiresAt?: number | undefined
+}
+
+export interface Put extends Expiry {
   readonly kind: 'put'
   readonly key: Key
   readonly codec: Codec
   readonly value: Uint8Array
-  /** The key is deleted after this time. Without it the key never expires, even if it had a TTL. */
-  readonly ttlMs?: number | undefined
 }
 
 export interface Delete {
@@ -28,27 +33,23 @@ export interface Delete {
   readonly key: Key
 }
 
-/** Adds to the integer stored under the key; a missing key counts as 0. */
-export interface Increment {
+/** Adds to the integer stored under the key; a missing key counts as 0. An existing key keeps its expiry. */
+export interface Increment extends Expiry {
   readonly kind: 'increment'
   readonly key: Key
   /** A safe integer. */
   readonly by: number
   /** The codec of the new value if the key does not exist. An existing value keeps its codec. */
   readonly codec: Codec
-  /** The TTL if the key does not exist. An existing key keeps its expiry. */
-  readonly ttlMs?: number | undefined
 }
 
 /**
  * Replaces the expiry of a key, if it exists, by storing its value again. That value is not part of the batch's size, so
  * this must be the only write of its batch.
  */
-export interface Expire {
+export interface Expire extends Expiry {
   readonly kind: 'expire'
   readonly key: Key
-  /** The key is deleted after this time. Without it the key never expires. */
-  readonly ttlMs?: number | undefined
 }
 
 /** Describes how a kind of write is validated and encoded. store/kv/writes.ts executes it. */
@@ -144,12 +145,23 @@ function checkTtl({ ttlMs }: Put | Increment | Expire): void {
   if (ttlMs !== undefined) checkCount('the TTL in milliseconds', ttlMs, DURATION_MS_MAX)
 }
 
+/** It is 0 for a write with a deadline, as on the wire. */
 export function ttlOf(write: Write): number | undefined {
-  return write.kind === 'delete' ? undefined : write.ttlMs
+  if (write.kind === 'delete') return undefined
+  return write.expiresAt === undefined ? write.ttlMs : 0
 }
 
-function withTtl(write: Write, ttlMs: number | undefined): Write {
-  return ttlMs === undefined || write.kind === 'delete' ? write : { ...write, ttlMs }
+/** Turns a deadline into the TTL from which every replica computes that very deadline. */
+export function withRelativeTtl(write: Write, logTimeMs: number): Write {
+  if (write.kind === 'delete' || write.expiresAt === undefined) return write
+  const { expiresAt, ...rest } = write
+  return { ...rest, ttlMs: Math.min(Math.max(1, expiresAt - logTimeMs), DURATION_MS_MAX) }
+}
+
+function withExpiry(write: Write, { ttlMs, expiresAt }: Expiry): Write {
+  if (write.kind === 'delete') return write
+  if (expiresAt !== undefined) return { ...write, expiresAt }
+  return ttlMs === undefined ? write : { ...write, ttlMs }
 }
 
 /** Set in the tag of a logged write that ends with a TTL. */
@@ -169,6 +181,8 @@ export function writeMutation(writer: Writer, tag: number, write: Write): void {
   kind.encodeWire(writer, write)
   const ttlMs = ttlOf(write)
   if (ttlMs !== undefined) writer.optionalUint(MUTATION.ttlMs, ttlMs)
+  if (write.kind !== 'delete' && write.expiresAt !== undefined)
+    writer.optionalUint(MUTATION.expiresAtMs, write.expiresAt)
   writer.close()
 }
 
@@ -181,6 +195,7 @@ export function readMutation(reader: Reader): Write {
   let value: Uint8Array | null = null
   let by: number | null = null
   let ttlMs: number | undefined
+  let expiresAt: number | undefined
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === MUTATION.key) key = reader.latin1() as Key
     else if (tag === MUTATION.delete) isDelete = reader.flag()
@@ -189,15 +204,16 @@ export function readMutation(reader: Reader): Write {
     else if (tag === MUTATION.value) value = reader.copy()
     else if (tag === MUTATION.increment) by = reader.signed()
     else if (tag === MUTATION.ttlMs) ttlMs = reader.uint()
+    else if (tag === MUTATION.expiresAtMs) expiresAt = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
   if (isDelete) return { kind: 'delete', key }
-  if (isExpire) return withTtl({ kind: 'expire', key }, ttlMs)
-  if (by !== null) return withTtl({ kind: 'increment', key, codec: codecOf(codec), by }, ttlMs)
+  if (isExpire) return withExpiry({ kind: 'expire', key }, { ttlMs, expiresAt })
+  if (by !== null) return withExpiry({ kind: 'increment', key, codec: codecOf(codec), by }, { ttlMs, expiresAt })
   // This may be a kind of write that only newer clients know. Treating it as a put would store an empty value.
   if (value === null) throw new WireError('the kind of a write is missing or not known')
-  return withTtl({ kind: 'put', key, codec: codecOf(codec), value }, ttlMs)
+  return withExpiry({ kind: 'put', key, codec: codecOf(codec), value }, { ttlMs, expiresAt })
 }
 
 export function encodeLogWrite(writer: ByteWriter, write: Write): void {
@@ -214,7 +230,7 @@ export function decodeLogWrite(reader: ByteReader): Write {
   const kind = byLogTag.get(tag & ~HAS_TTL)
   if (kind === undefined) throw new UnknownFormatError(`a write of kind ${tag}`)
   const write = kind.decodeLog(reader, reader.binary() as Key)
-  return (tag & HAS_TTL) === 0 ? write : withTtl(write, reader.varint())
+  return (tag & HAS_TTL) === 0 ? write : withExpiry(write, { ttlMs: reader.varint() })
 }
 
 /** For a delete or expire, whether the key existed. For an increment, the new value. */

@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
+import type { Holdfast } from '../../../src/client/index.js'
 import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
 import { LAST_VERSION, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
@@ -16,6 +17,59 @@ async function start(options: Partial<SimClusterOptions> = {}) {
 
 /** Looks at the simulator's model, because a get would itself delete an overdue key. */
 const storedKeys = ({ records }: SimCluster) => [...records.visible(DATA_SPAN, LAST_VERSION).keys()].sort()
+
+describe('a Date as a TTL', () => {
+  type Use = (db: Holdfast, ttl: Date) => Promise<unknown>
+
+  it.each<[string, Use]>([
+    ['put', (db, ttl) => db.put('a', 2, { ttl })],
+    ['increment', (db, ttl) => db.delete('a').then(() => db.increment('a', 1, { ttl }))],
+    ['expire', (db, ttl) => db.expire('a', ttl)],
+    ['batch', (db, ttl) => db.batch([{ put: 'a', value: 2, ttl }])],
+    ['tx.put', (db, ttl) => db.transaction(async (tx) => tx.put('a', await tx.get('a'), { ttl }))],
+    ['tx.expire', (db, ttl) => db.transaction((tx) => tx.expire('a', ttl))],
+    [
+      'a batch across ranges',
+      async (db, ttl) => {
+        await db.cluster.split('m')
+        await db.batch(['a', 'z'].map((key) => ({ put: key, value: 2, ttl })))
+      },
+    ],
+  ])('gives back the very deadline that was read: %s', async (_, use) => {
+    const { cluster, db, sleep } = await start()
+    await cluster.run(async () => {
+      await db.put('a', 1, { ttl: '1m' })
+      const { expiresAt } = (await db.getEntry('a'))!
+      await db.expire('a', null)
+      await sleep(100)
+      await use(db, new Date(expiresAt!))
+      expect(await db.getEntry('a')).toMatchObject({ expiresAt })
+    })
+  })
+
+  it("keeps the deadline of a bucket's value", async () => {
+    const { cluster, db } = await start()
+    await cluster.run(async () => {
+      const files = db.bucket(['files'])
+      await files.put('a', 1, { ttl: '1m' })
+      const { expiresAt } = (await files.getEntry('a'))!
+      await files.put('a', 2, { ttl: new Date(expiresAt!) })
+      expect(await files.getEntry('a')).toMatchObject({ value: 2, expiresAt })
+    })
+  })
+
+  it.each([
+    [-1, undefined],
+    [8.64e15, 1],
+  ])('counts as the nearest possible one if it is %d', async (timeMs, value) => {
+    const { cluster, db, sleep } = await start()
+    await cluster.run(async () => {
+      await db.put('a', 1, { ttl: new Date(timeMs) })
+      await sleep(2)
+      expect(await db.get('a')).toBe(value)
+    })
+  })
+})
 
 describe('a key with a TTL', () => {
   it('shows its deadline to gets, scans and watchers, which then see its delete', async () => {
@@ -188,6 +242,7 @@ describe('a key with a TTL', () => {
       '0s',
       'soon',
       Date.UTC(2027, 0),
+      new Date(Number.NaN),
       Number.NaN,
       Number.POSITIVE_INFINITY,
       null,

@@ -30,7 +30,7 @@ import type {
 } from '../../../common/protocol/requests.js'
 import { isForAnyReplica, type WeakRead } from '../../../common/protocol/weak-read.js'
 import { isCommit } from '../../../common/protocol/write.js'
-import { ttlOf, writeKind } from '../../../common/protocol/writes.js'
+import { ttlOf, withRelativeTtl, writeKind } from '../../../common/protocol/writes.js'
 import { describeMerging, isMerging } from '../../kv/merge.js'
 import { needsLogTime } from '../../kv/ttl.js'
 import type { StateStore } from '../../storage/types.js'
@@ -382,17 +382,18 @@ export class RequestHandler {
     if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink))
       return this.#admissionOf(write.request).release(write)
     const { origin, order, generation, conditions, writes, returnCurrent, transaction, seen } = request
+    const isTimed = needsLogTime(request)
     this.#deps.lockWaits.onProposed(replica, request)
     this.#propose(replica, {
       make: (version) => ({
         kind: 'write',
         version,
-        logTimeMs: needsLogTime(request) ? versionMs(version) : undefined,
+        logTimeMs: isTimed ? versionMs(version) : undefined,
         origin,
         order,
         generation,
         conditions,
-        writes,
+        writes: isTimed ? writes.map((each) => withRelativeTtl(each, versionMs(version))) : writes,
         returnCurrent,
         transaction,
       }),

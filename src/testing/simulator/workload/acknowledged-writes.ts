@@ -56,7 +56,7 @@ export class AcknowledgedWrites {
     const { expiresAt } = record
     if (write.kind === 'put')
       return (
-        (expiresAt === undefined) === (write.ttlMs === undefined) &&
+        (expiresAt === undefined) === ((write.ttlMs ?? write.expiresAt) === undefined) &&
         isSameRecord(record, { ...write, version, expiresAt })
       )
     return (record.value === null) === (write.kind === 'delete')
