@@ -45,7 +45,7 @@ await runCommand(
         value: SYSTEMS.join(),
         about: 'deployed has two runners with a host each, and holdfast is one host alone',
       },
-      rooms: { value: 60, min: 0, max: 1_000, about: `rooms of ${ROOM_PLAYERS} players; 0 skips them` },
+      rooms: { value: 20, min: 0, max: 1_000, about: `rooms of ${ROOM_PLAYERS} players; 0 skips them` },
       sockets: { value: 10_000, min: 0, max: 10_000, about: 'idle sockets; 0 skips them' },
       private: { value: 0, min: 0, max: 10_000, about: 'how many of the idle sockets have a rule that asks an entity' },
       'warm-up': { value: 10, min: 0, max: 600, about: 'seconds of play before the rooms are measured' },

@@ -66,7 +66,7 @@ export const recordings = {
   ]),
   rooms: recording('rooms', [
     {
-      system: 'holdfast',
+      system: 'deployed',
       roomsPerCore: null,
       bytesDownPerPlayer: 1_000,
       usage: { hostCpu: 1, nodesCpu: 1, runnerCpu: 0, bytesDown: 8_000, bytesUp: 100 },

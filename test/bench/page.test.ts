@@ -31,7 +31,7 @@ describe('the performance page', () => {
   it.each([
     ['three significant digits, beside another system', '| Puts/s, 64 callers | 6,460 | PostgreSQL 12,800 |'],
     ['no comparison that was not measured', '| Puts/s, 512 callers | 51,700 |  |'],
-    ['no figure for rooms that missed their tick rate', '| Game rooms per core | too slow |  |'],
+    ['no figure for rooms that missed their tick rate', '| Game rooms per core, on two runners | too slow |  |'],
     ['the latency of each store', '| put, 1 caller | 1.5 / 12.3 | 1.5 / 12.3 |'],
     ['the delay that was emulated', '| Puts/s with 2 ms added to each sync, 1 caller | 40 | PostgreSQL 30 |'],
     ['the latencies with that delay', '| p50 / p99, ms, with syncs +2 ms | Holdfast | PostgreSQL |'],

@@ -123,15 +123,19 @@ export function functionFigures(measured: PartResults['functions'], prefix = 'Wo
 }
 
 function roomFigures(results: PartResults['rooms']): Figure[] {
-  const holdfast = results.find(({ system }) => system === 'holdfast')
-  const colyseus = results.find(({ system }) => system === 'colyseus')
+  const [deployed, alone, colyseus] = ['deployed', 'holdfast', 'colyseus'].map((name) =>
+    results.find(({ system }) => system === name),
+  )
+  const compare = (label: string, valueIn: (result: PartResults['rooms'][number]) => number | null) =>
+    figure(label, {
+      [HOLDFAST]: deployed && valueIn(deployed),
+      'one host without a runner': alone && valueIn(alone),
+      Colyseus: colyseus && valueIn(colyseus),
+    })
   return [
-    figure('Game rooms per core', { [HOLDFAST]: holdfast?.roomsPerCore, Colyseus: colyseus?.roomsPerCore }),
-    figure('Input to screen, p99, ms', { [HOLDFAST]: holdfast?.play.p99Ms, Colyseus: colyseus?.play.p99Ms }),
-    figure('Bytes/s to each player', {
-      [HOLDFAST]: holdfast?.bytesDownPerPlayer,
-      Colyseus: colyseus?.bytesDownPerPlayer,
-    }),
+    compare('Game rooms per core, on two runners', ({ roomsPerCore }) => roomsPerCore),
+    compare('Input to screen, p99, ms', ({ play }) => play.p99Ms),
+    compare('Bytes/s to each player', ({ bytesDownPerPlayer }) => bytesDownPerPlayer),
   ]
 }
 

@@ -219,8 +219,8 @@ export interface EntityModel<S, E> {
 
 /**
  * Tells an entity who watches it. A named caller is present while one of its sockets watches a view of the entity, and
- * the entity exists. For each caller the two handlers alternate, even across crashes. A handler that throws is retried
- * like a timer.
+ * the entity exists. An ordinary view counts from its first value until it rejects, and a live view once `authorize` passes.
+ * For each caller the two handlers alternate, even across crashes. A handler that throws is retried like a timer.
  *
  * @example
  * ```ts
