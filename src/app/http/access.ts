@@ -53,7 +53,7 @@ export interface AccessPolicy extends Pick<HttpHandlerOptions, 'authenticate'> {
 
 /** Estimates the memory of a feed's arguments, of which the server and the entity's host keep several forms. */
 const FEED_BYTES_PER_CHARACTER = 16
-/** A stream keeps sending for this long during a renewal, so that a rule which asks an entity does not make a game stutter. */
+/** A stream keeps sending for this long while its rule runs, so that a rule which asks an entity does not make a game stutter. */
 const RENEWAL_GRACE_MS = 250
 const CHANGED_INPUT = 'changed its input, which is only a copy; check the input, and refuse a wrong one'
 
@@ -94,7 +94,7 @@ export class Access {
   /** Whether the request has passed `authorize` before, as an open stream has. */
   #wasAuthorized = false
   /** The stream's periodic check, until it has passed. */
-  #renewal: { readonly passed: Promise<void>; readonly overdueAtMs: number } | null = null
+  #renewal: { readonly passed: Promise<void>; overdueAtMs: number } | null = null
   readonly #source: RequestSource
   readonly #policy: AccessPolicy
 
@@ -256,6 +256,8 @@ export class Access {
     const { address } = this.#source.ticket
     const { app } = this.shared
     const access = { app, operation, id, name: actionName, question, input, caller: this.caller, address }
+    // A rule may log its argument, or send it to a policy service.
+    Object.defineProperty(access, 'app', { enumerable: false })
     let hasReadInput = false
     const readInput = () => {
       hasReadInput = true
@@ -288,6 +290,7 @@ export class Access {
     if ((await this.#authenticate()) !== this.caller)
       throw new HoldfastError('UNAUTHENTICATED', 'the authentication has ended; log in again')
     await this.#expectPermitted(permission)
+    if (this.#renewal !== null) this.#renewal.overdueAtMs = this.shared.clock.monotonicMs() + RENEWAL_GRACE_MS
     await this.authorize(action)
   }
 
@@ -308,7 +311,7 @@ export class Access {
         failRenewal = reject
         this.renew(action).then(resolve, reject)
       })
-      this.#renewal = { passed, overdueAtMs: this.shared.clock.monotonicMs() + RENEWAL_GRACE_MS }
+      this.#renewal = { passed, overdueAtMs: Number.POSITIVE_INFINITY }
       passed.then(() => {
         this.#renewal = null
       }, onDenied)

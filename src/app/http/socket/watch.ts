@@ -2,7 +2,10 @@
  * Forwards the changes of a watched view or list from its host to a socket. A change is either a whole value or edits
  * to the previous one, as JSON text.
  */
+
+import type { WireError } from '../../../browser/protocol.js'
 import { MissingEntityError, RejectedError } from '../../model/entity/calls/outcome.js'
+import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
@@ -13,28 +16,41 @@ import { toWireError } from './wire-error.js'
 const BACKLOG_RATIO_MAX = 2
 
 /** Sends the changes of a view until the request ends. The server holds no value, and applies no edit. */
-export async function sendChanges(request: SocketRequest, target: WatchTarget): Promise<void> {
+export async function sendChanges(
+  request: SocketRequest,
+  target: WatchTarget,
+  { hasJustArrived = false } = {},
+): Promise<void> {
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0
   const isAdmitted = session.presence.holds(request)
   const options = { ...target, caller: access.caller, visitor: access.visitor, hasValue, isAdmitted, signal }
   const sender = new EditSender(request, target.isLive)
+  // A rejection that the arrival itself has caused, as in a full room, would make the caller come and go for ever.
+  let leavesIfRejected = !hasJustArrived
+  let reported: WireError | null = null
   try {
     for await (const change of viewPollerOf(app).watch(options)) {
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       try {
         // The page should not see the value from before its own arrival, so the watch then starts again.
-        if (change.isReplacement && maybeArrive(request, change)) return sendChanges(request, target)
+        if (change.isReplacement && maybeArrive(request, change))
+          return sendChanges(request, target, { hasJustArrived: true })
         sender.add(change)
+        leavesIfRejected = true
+        reported = null
       } catch (error) {
-        if (error instanceof RejectedError && !target.isLive) session.presence.release(request)
-        if (!(error instanceof MissingEntityError)) throw error
-        // The watch goes on, so the entity's creation reaches the page at once, and waiting for it costs nothing.
+        if (!(error instanceof RejectedError)) throw error
+        const leaves = leavesIfRejected || error instanceof MissingEntityError
+        if (leaves && !target.isLive) session.presence.release(request)
+        // The watch goes on, so a change that ends the rejection reaches the page at once, and waiting costs nothing.
         sender.discardBacklog()
         await request.untilWritable()
-        request.push({ body: null, error: toWireError(access.shared, error) })
+        const wireError = toWireError(access.shared, error)
+        if (!isEqualValue(wireError, reported)) request.push({ body: null, error: wireError })
+        reported = wireError
       }
       // While this waits, no changes are fetched for the watch. Afterwards it skips to the newest value.
       if (session.wire.isCongested && sender.isFull) await request.untilWritable()

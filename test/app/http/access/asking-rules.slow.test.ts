@@ -178,6 +178,12 @@ describe.each(Object.entries(STREAMS))('a watch of %s', (_, stream) => {
   )
 })
 
+it('a rule can still copy its argument', () =>
+  withRule(
+    async (access) => structuredClone(access).caller === 'ann',
+    async (world) => expect((await fetchAs(world, 'ann', 'GET /note/a/text')).status).toBe(200),
+  ))
+
 it('a rule that takes a moment does not delay its watch', () => {
   let onAsked = async () => {}
   const rule = () => onAsked().then(() => true)

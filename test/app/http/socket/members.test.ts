@@ -6,7 +6,7 @@ import { expensive } from '../../../support/cases.js'
 import { scenario } from '../../runtime/entities/fixtures.js'
 import { SocketWorld } from './fixtures.js'
 
-type Door = 'opens' | 'rejects' | 'throws'
+type Door = 'opens' | 'rejects' | 'throws' | 'fills up'
 
 const Club = entity(
   'club',
@@ -20,12 +20,17 @@ const Club = entity(
   },
   {
     createdBy: ['set'],
-    commands: { set: (ctx, door: Door) => ctx.emit('set', door), who: (ctx) => [...ctx.present] },
+    commands: {
+      set: (ctx, door: Door) => ctx.emit('set', door),
+      join: (ctx) => ctx.emit('set', 'opens'),
+      who: (ctx) => [...ctx.present],
+    },
     views: {
       log: (state) => state.log,
       inside({ door, log }) {
         if (door === 'rejects') throw new RejectedError('NO_MEMBER')
         if (door === 'throws') throw new Error('a bug')
+        if (door === 'fills up' && log.at(-1) === '+eve') throw new RejectedError('FULL')
         return log
       },
     },
@@ -39,7 +44,7 @@ const Club = entity(
 
 function withClub(body: (world: SocketWorld) => Promise<void>): Promise<void> {
   return scenario({ modules: [Club] }, async (fixture) => {
-    const exposure = expose(Club, { commands: ['who'], views: ['inside'], authorize: 'everybody' })
+    const exposure = expose(Club, { commands: ['who', 'join'], views: ['inside'], authorize: 'everybody' })
     const world = new SocketWorld(fixture, { expose: [exposure] })
     await world.startServer()
     await body(world)
@@ -56,6 +61,7 @@ function watchAsEve(world: SocketWorld) {
 expensive(it).each<[(Door | 'is missing')[], string[]]>([
   [['rejects'], []],
   [['throws'], []],
+  [['fills up'], ['+eve']],
   [['rejects', 'opens'], ['+eve']],
   [['is missing', 'rejects'], []],
   [['is missing', 'opens'], ['+eve']],
@@ -77,6 +83,15 @@ expensive(it).each<[(Door | 'is missing')[], string[]]>([
     expect(await app.entity(Club, 'a').query('log')).toEqual(log)
   }),
 )
+
+it('a rejected watcher who joins is present for the next command', () =>
+  withClub(async (world) => {
+    await world.fixture.app.entity(Club, 'a').set('rejects')
+    const club = watchAsEve(world)
+    await world.sleep(3_000)
+    await club.join!()
+    expect(await club.who!()).toEqual(['eve'])
+  }))
 
 expensive(it).each(['rejects', 'throws'] as const)('a command runs behind a watch whose view %s', (door) =>
   withClub(async (world) => {

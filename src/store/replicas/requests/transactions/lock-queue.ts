@@ -11,6 +11,7 @@ import {
   type WriteRequest,
 } from '../../../../common/protocol/requests.js'
 import { comparePriorities, type Priority } from '../../../../common/protocol/transactions.js'
+import { ttlOf } from '../../../../common/protocol/writes.js'
 import { type Footprint, footprintOf } from '../../../kv/transactions/footprint.js'
 import { FootprintIndex } from '../../../kv/transactions/footprint-index.js'
 import { estimateLockBytes, type Lock } from '../../../kv/transactions/table.js'
@@ -272,12 +273,12 @@ function mustFollow(waiter: Waiter, earlier: Waiter): boolean {
   return earlier.at === null && compareTurns(earlier, waiter) <= 0
 }
 
-/** The shortest TTL that a plain write renews, or infinity. An increment keeps the deadline of an existing key. */
+/** The shortest TTL that a plain write renews, or infinity. A Date counts as 0, and an increment keeps the deadline of an existing key. */
 function shortestRenewalMs({ request, priority }: Waiter): number {
   let shortestMs = Number.POSITIVE_INFINITY
   if (request.kind !== 'write' || priority !== null) return shortestMs
   for (const write of request.writes)
-    if (write.kind === 'put' || write.kind === 'expire') shortestMs = Math.min(shortestMs, write.ttlMs ?? shortestMs)
+    if (write.kind === 'put' || write.kind === 'expire') shortestMs = Math.min(shortestMs, ttlOf(write) ?? shortestMs)
   return shortestMs
 }
 
