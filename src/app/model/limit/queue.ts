@@ -1,13 +1,13 @@
 /**
  * The queue of a limiter, which can be of any length.
  *
- * Each waiter gets a fixed position when it arrives, as in start-time fair queuing: its *round* is one higher than the
- * round of the last waiter in its *flow*. Failing that, it is the next round to be served. A flow is a priority and a
- * hash of the fairness key. Serving positions in ascending order is therefore round-robin, and one ordered scan reads
- * the queue.
+ * Waiters with the same priority and hash of the fairness key form a *flow*, and flows take turns. For that, a new waiter
+ * gets a fixed *round*: one after its flow's last waiter, and at least the next round to be served. If Ann queues three
+ * waiters and then Bob one, their rounds are 1, 2, 3 and 1, so Bob is served second (start-time fair queuing). Positions
+ * never change, so one ordered scan reads the queue.
  *
- * The front of the queue is in the limiter's state. The rest overflows into one row per waiter, and `LimiterDriver`
- * moves it to the front in pages.
+ * The front of the queue is in the limiter's state. The rest overflows into one row per waiter, and `LimiterDriver` moves
+ * it to the front in pages. The reducers in state.ts move the boundary, `overflowFrom`.
  */
 import { type EntityKey, hash, keys, type RowWrite } from '../entity/rows.js'
 import type { PermitRequest, QueuePosition } from './protocol.js'

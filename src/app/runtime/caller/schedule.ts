@@ -1,6 +1,4 @@
-/**
- * The caller's side of schedules, which start runs by a cron pattern. One built-in entity, the scheduler, has them all.
- */
+/** The caller's side of schedules. */
 import type { Logger } from '../../../common/base/ports.js'
 import type { Command } from '../../model/entity/calls/typed-commands.js'
 import { expectName } from '../../model/entity/definition.js'
@@ -34,9 +32,8 @@ export function scheduleHandle(context: AppContext, schedule: Schedule | string)
 }
 
 /**
- * Sends the schedules of a starting host to the scheduler. `generation` rises with each deploy, and is 0 for a host
- * that was not deployed. Nothing is sent if the scheduler would ignore it, as when a sleeping app wakes with the same
- * code.
+ * Sends the schedules of a starting host to the scheduler. `generation` is 0 for a self-managed host. Nothing is sent if
+ * the scheduler would ignore it, as when a sleeping app wakes with the same code.
  */
 export async function registerSchedules(
   context: AppContext,

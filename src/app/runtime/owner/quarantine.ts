@@ -1,8 +1,4 @@
-/**
- * Keeps an invocation that has blocked one host from blocking the next, while its entity serves everything else. If the
- * invocation hangs, the host's watchdog stores a hash of it before ending the host, and later owners fail it without
- * running it (decision 0048).
- */
+/** Recognizes a quarantined invocation by the hash that the watchdog has stored (decision 0048). */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityKey, entityName, type QuarantinedInput } from '../../model/entity/rows.js'
@@ -22,6 +18,7 @@ export function quarantineError(
   invocation: Invocation,
 ): HoldfastError | null {
   const hashes = quarantined.filter(({ handler }) => handler === invocation.handler).map(({ hash }) => hash)
+  // A handler with a time limit is interrupted before it blocks the host, so it may still try other inputs.
   const isDisabled = hashes.length >= INPUTS_MAX && invocation.timeLimit === undefined
   if (hashes.length === 0 || !(isDisabled || hashes.includes(fingerprintOf(invocation).hash))) return null
   const name = entityName(entity)

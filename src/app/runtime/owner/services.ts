@@ -40,7 +40,7 @@ export interface HostServices {
     viewBytes: number
     /** The number of store reads in flight. */
     reads: number
-    /** The size of the filters of `StoredIds`. */
+    /** The size of the Bloom filters that tell which entity ids exist (`StoredIds`). */
     idFilterBytes: number
   }
   readonly blockingHandlers: BlockingHandlers

@@ -19,7 +19,7 @@ const NAN_ADVICE =
 /** What is needed of an `Activation`. */
 interface CheckedEntity {
   readonly machine: EntityMachine | null
-  /** `bytes` is the size of the last checkpoint of the live state, or 0 if this host has written none. */
+  /** `bytes` is the size of the last checkpoint that this host has written, or 0. `nanPlace` is undefined before any tick. */
   readonly live: { readonly bytes: number; readonly nanPlace: string | null | undefined } | null
 }
 

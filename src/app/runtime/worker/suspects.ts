@@ -7,12 +7,12 @@ interface SuspectsDeps {
 }
 
 /**
- * Paces the suspects of a worker: jobs that were repeatedly lost with their hosts, and so may be causing the crashes.
+ * Paces the suspects of a worker.
  *
- * The first suspect runs alone, so that the next crash can be attributed to it. Usually all are innocent, because the
- * hosts died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash while
- * several suspects run counts against none of them. But a job that keeps being lost loses `mayJoinSuspects`, and must
- * then run alone again.
+ * The first suspect runs alone, so that the next crash can be attributed to it. Usually all are innocent, because the hosts
+ * died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash while several
+ * suspects run counts against none of them. But a job that keeps being lost loses `mayJoinSuspects`, and must then run
+ * alone again.
  */
 export class Suspects {
   readonly waiting = new Set<WorkerJob>()

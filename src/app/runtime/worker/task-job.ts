@@ -1,4 +1,3 @@
-/** Runs one attempt of a task on a worker. Inline steps run in the same way. */
 import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
 import { assert } from '../../../common/base/assert.js'
@@ -244,7 +243,6 @@ export class TaskJob implements WorkerJob {
     }
   }
 
-  /** Releases the job's slot and cancels its timer. */
   stop(): void {
     this.#cancelTimer()
     this.#heartbeats?.stop()
@@ -343,10 +341,7 @@ export class TaskJob implements WorkerJob {
     return this.#heartbeats
   }
 
-  /**
-   * Reports how the handler has ended. If the job was aborted before, a result is still reported, but as late: it does
-   * not complete the step, and only shows that the work was done.
-   */
+  /** Reports how the handler has ended. If the job was aborted before, a result is reported as a late result. */
   #end(ending: { readonly value: unknown } | { readonly error: unknown }): void {
     if (this.#phase === 'running') {
       const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
@@ -549,7 +544,6 @@ function keysOf({ keys }: JobSpec): StepKeys {
   return keys
 }
 
-/** The `ctx` that a task's handler gets. */
 class Context implements TaskContext {
   /**
    * Defines `idempotencyKey` for a step whose key could change after a restore from a backup, so that reading the key

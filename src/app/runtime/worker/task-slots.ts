@@ -60,7 +60,6 @@ export class TaskSlots {
     this.#reservations.delete(owner)
   }
 
-  /** Called periodically by the worker. It expires old reservations. */
   tick(): void {
     for (const [owner, reservation] of this.#reservations) {
       reservation.ticks++

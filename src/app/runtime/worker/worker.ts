@@ -1,10 +1,4 @@
-/**
- * The part of a host that runs tasks and workflow functions.
- *
- * Jobs come from the hosts that own the shards of the runs. The worker sends reports of each job's progress and outcome
- * back. An owner *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the
- * job.
- */
+/** An owner *follows* a job by leaving a request unanswered, which the worker answers when it no longer has the job. */
 import { assertNever } from '../../../common/base/assert.js'
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'

@@ -67,7 +67,7 @@ export function replacementBy(value: unknown): unknown {
  * Applies a delta, and returns the new value. Containers and bytes are changed in place. Objects in the delta become a
  * part of the value without being copied, so the same decoded delta must not be applied twice.
  *
- * The console and the CLI apply the deltas of every app, so a delta must not reach anything but the value.
+ * An app can forge deltas, and the console and the CLI apply them. So a delta must not reach a prototype, for example.
  */
 export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unknown {
   if (!Array.isArray(delta)) return delta

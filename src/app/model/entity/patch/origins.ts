@@ -72,7 +72,7 @@ class Matcher {
     }
   }
 
-  /** Matches a window that has slid over a long series. Its values may repeat, so they do not identify its items. */
+  /** Matches a sliding window, such as the last 100 prices. Prices repeat, so matching by value would scatter the runs. */
   maybeMatchShifted(): boolean {
     if (Math.min(this.#before.length, this.#after.length) < 2 * SHIFT_MAX) return false
     for (let shift = 1; shift <= SHIFT_MAX; shift++)
@@ -90,7 +90,7 @@ class Matcher {
     return true
   }
 
-  /** Matches the items that have stayed in place, if most have. A changed cell of a grid equals others, but has not moved. */
+  /** Matches by position, if most items are unchanged. A cell of a grid that turns from 0 to 1 is not another 1 that moved. */
   maybeMatchInPlace(): boolean {
     const after = this.#after
     if (this.#before.length !== after.length) return false

@@ -1,7 +1,4 @@
-/**
- * The set of present callers is stored in the entity's log, and changes with each commit of `onConnect` or
- * `onDisconnect`. This file has the option's internal form, and computes those changes.
- */
+/** The set of present callers is stored in the entity's log, and changes with each commit of `onConnect` or `onDisconnect`. */
 
 import { expectOptions } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'

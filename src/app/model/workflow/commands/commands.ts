@@ -1,9 +1,4 @@
-/**
- * The commands of a workflow run: start, signal, and the repair operations. Each validates its request against the
- * run's state and then emits events for the reducers.
- *
- * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
- */
+/** The commands of a workflow run: start, signal, and the repair operations. */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { HandlerContext } from '../../entity/context.js'

@@ -1,7 +1,4 @@
-/**
- * Admits signals and updates to the inbox of a workflow function. A *question* is the id of one wait: a signal that
- * names it can answer only that wait, and not a later one with the same name.
- */
+/** Admits signals and updates to the inbox of a workflow function. */
 
 import { expectArgument, formatArgument } from '../../../../common/base/arguments.js'
 import { ValidationError } from '../../../../common/base/schema.js'
@@ -19,7 +16,6 @@ import { indexOf } from '../state/step-index.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
-/** The limits of the inbox. */
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
 /**

@@ -33,8 +33,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
   noteDelivery(ctx, run, message, outcome)
-  // `receipt: 'keep'` asks the receiver to keep the outcome, so that it can answer a repeated message without running
-  // it again. Only the command of a step has that, so it identifies such a message.
+  // Only the message of a command step asks its receiver to keep a receipt.
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   if (message.name === 'startChild') return onStartSettled(ctx, run, message, outcome)
   if (message.name === 'startSuccessor') return onSuccessorSettled(ctx, run, message, outcome)
@@ -47,8 +46,8 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
 }
 
 /**
- * A step is stuck while no host takes its message, or while no host has the versions of the code that its child needs.
- * This records that the message has now got through, so that the step is no longer stuck.
+ * Records that a step's message has got through. The step may have been stuck because no host took the message
+ * (`hasNoWorker`), or because none had the versions of the code that its child needs (`isRefused`).
  */
 function noteDelivery(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const step = senderStepOf(run, message)
@@ -66,15 +65,17 @@ function onStartSettled(ctx: RunContext, run: RunState, message: PendingMessage,
   if ('rejected' in outcome && outcome.rejected === 'VERSION_CHANGED')
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   if (!isUnknown(outcome)) return ctx.emit('childFailed', { ...event, ...failure })
-  // The outcome of the start is unknown. But a child is not deleted before its parent has its outcome, and this run is
-  // still waiting for that. So the child was never started (see child-protocol.ts), and the start can be sent again.
-  // The exception is a step that is stopping. The new start would arrive after the cancellation, and the child would
-  // run on.
+  // The start was too old for the receiver to rule out that it has run. But a child keeps its log until its parent has its
+  // outcome, and would have recognized the start. So there is no child, and the start can be sent again. A step that is
+  // stopping does not do so: the start would arrive after the cancellation, and the child would run on.
   if (isStopping(run, stepAt(run, event.node))) ctx.emit('childFailed', { ...event, ...failure, isExpected: true })
   else resend(ctx, message)
 }
 
-/** If the successor cannot start, as when its input is invalid, the signals stay unread. If that is unknown, the run asks again. */
+/**
+ * A run that ends with unread signals may ask for a successor to read them. If that start fails, as with an invalid input,
+ * the signals are discarded. After an unknown outcome, `maybeRequestSuccessor` asks again.
+ */
 function onSuccessorSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
   const { startedAt } = successorCommands.startSuccessor.parse(message.args)
   const failure = failureOf(outcome)
@@ -91,7 +92,6 @@ function isUnknown(outcome: Outcome): boolean {
   return 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
 }
 
-/** The command with which a child reports its outcome. */
 export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEnded'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
@@ -123,13 +123,11 @@ export function childEnded(ctx: RunContext, { outcome, tag }: RunFields<'childEn
   else ctx.emit('childCompleted', { ...event, ...result, ...placeValue(ctx, step, result) })
 }
 
-/** The command with which a child reports that it has begun to write output. */
 export function childWrote(ctx: RunContext, { tag, startedAt }: RunFields<'childWrote'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event !== null) linkChildOutput(ctx, event, startedAt)
 }
 
-/** The command with which a child reports whether it is stuck. */
 export function childStuck(ctx: RunContext, { report, tag }: RunFields<'childStuck'>): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
@@ -149,10 +147,7 @@ export function retryForParent(ctx: RunContext): void {
   reportStuck(ctx, run)
 }
 
-/**
- * The command with which a child reports that a handler has succeeded after its result could no longer be used. The
- * effect may need undoing, so the run records it as if the handler had been its own, and passes it on.
- */
+/** A child's late result may need undoing, so the run records it like one of its own, and passes it on. */
 export function childSucceededLate(ctx: RunContext, { notice, tag }: RunFields<'childSucceededLate'>): void {
   const event = anyChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
@@ -216,7 +211,7 @@ function mapResultOf(run: RunState, step: ChildrenStep, result: ChildResult): Ch
 
 /** @throws HoldfastError if the run has no room for the value. */
 function resultBytes(run: RunState, step: ActionStep, value: unknown): number {
-  // The results of a map are nested one level deeper than other values.
+  // A map stores its results in an array, so check the nesting depth with that extra level.
   const bytes = sizeOf(`the result of ${step.name}`, [value])
   const error = sizeLimitError(run, step, bytes + (childrenOf(step)?.bytes ?? 0))
   if (error !== null) throw error

@@ -1,9 +1,3 @@
-/**
- * Starts runs whose input is too large for a message, and so arrives as a reference to a stored value.
- *
- * That reference is a `LargeValue`.
- */
-
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { RunContext } from '../reducers/context.js'
 import { isLargeValue } from '../rows/large-values.js'

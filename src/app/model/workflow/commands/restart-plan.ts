@@ -135,7 +135,7 @@ function forgottenSignalsOf(
   const type = outcome && withdrawnSteps.get(outcome.step)?.type
   // After an earlier restart, the outcome only points to the turn that has first received it.
   const first = outcome?.entry === undefined ? outcome : (entries[outcome.entry] as StoredTurn).outcome
-  // A wait that has timed out or was cancelled has no bytes.
+  // `bytes` is 0 if the wait has timed out or was cancelled.
   const isSignal = (type === 'signal' || type === 'handler') && first !== undefined && first.bytes > 0
   return (isSignal ? [first, ...signals] : signals).map(({ step, value }) => ({
     step,

@@ -1,12 +1,6 @@
 /**
- * The command that takes a workflow function back to an earlier point, like a reset in Temporal (decision 0083).
- *
- * A restart withdraws one turn and all later ones, with the steps that they asked for, and keeps the other steps. The
- * caller has read the journal and sends a `RestartPlan`. This file checks that plan against the steps in the run's
- * state.
- *
- * With `force`, the operator accepts that running work is aborted, that effects are repeated, and that signals are
- * forgotten.
+ * Checks a `RestartPlan` against the steps in the run's state, and applies it (decision 0083). With `force`, the operator
+ * accepts that running work is aborted, that effects are repeated, and that signals are forgotten.
  */
 
 import { RejectedError } from '../../entity/calls/outcome.js'

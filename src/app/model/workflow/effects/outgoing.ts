@@ -83,7 +83,6 @@ export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
   return room.needsCommit
 }
 
-/** Tells the parent whether the run is stuck now. */
 export function reportStuck(ctx: RunContext, run: RunState): void {
   if (run.parent === undefined || hasOutcome(run)) return
   const { type, id, tag } = run.parent
@@ -108,7 +107,6 @@ export function definiteFailure({ name, code, message }: Required<Pick<TaskFailu
   return { error, failure: { name, code, message }, isDefinite: true } as const
 }
 
-/** Calls `check`, and returns its result, or the `HoldfastError` that it throws. */
 export function checked<T>(check: () => T): T | HoldfastError {
   try {
     return check()

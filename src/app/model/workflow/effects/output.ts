@@ -1,9 +1,8 @@
 /**
- * Decides whose chunks belong to a run's output (decision 0092). A step's handler may be called several times, because
- * of retries and failovers, and readers must not get a mixture of those calls.
+ * Decides whose chunks belong to a run's output (decision 0092). A step's handler may be called several times, because of
+ * retries and failovers, and readers must not get a mixture of those calls.
  *
- * The chunks are rows beside the run's log. The state only names each step's writer. When the writer changes, the
- * stream gets a reset.
+ * The chunks are rows beside the run's log. The state only names each step's writer.
  *
  * Invariant: if a step has a result, then its output since its last reset is all that the handler with that result has
  * written, and nothing else.
@@ -35,7 +34,6 @@ export function hasCompleteOutput(step: WorkerStep, reporter: Reporter, output?:
   return output === undefined || (output === 'stored' && isWriter(step, reporter))
 }
 
-/** Makes a handler the writer of its step. */
 export function openOutput(ctx: RunContext, node: number, writer: OutputWriter): void {
   const run = ctx.state.run as RunState
   maybeResetOutput(ctx, run, workerStepAt(run, node))

@@ -26,18 +26,18 @@ export function codeForNextRound(hosted: EntityDefinition, run: FunctionRun): Co
 
 /** Returns a warning if only its inbox keeps the run from a newer version. */
 export function heldBackWarning(hosted: EntityDefinition, run: FunctionRun): string | undefined {
-  // While messages have waits or handlers, the inbox is about to change.
+  // Do not warn while a signal is about to be delivered, because the inbox may yet empty.
   const message = canMigrate(hosted, run) && nextMatch(run) === undefined ? findUnfitMessage(hosted, run) : undefined
   if (message === undefined) return undefined
   return `the run stays on version ${run.version} until it has read ${message.name}, which version ${hosted.workflowVersion} does not parse into the same value`
 }
 
 /**
- * Returns other code for a round that has failed to take its first turn, or null. The run may have continued into a
- * version that has a bug, and would otherwise need that version even after a rollback.
+ * Returns another version for a round that has failed to take its first turn, or null. Say that a run continues into
+ * version 2, which has a bug and is rolled back. The run must then go back to version 1.
  *
- * A first round follows only a rollback, and is then like a run that was started after it. A child stays, because its
- * parent has chosen its version.
+ * A run in its first round moves only to a lower version, as if it had been started after the rollback. A child in its
+ * first round does not move, because its parent has chosen its version.
  */
 export function versionChangeOf(hosted: EntityDefinition, run: FunctionRun): Code | null {
   const { round, entries, phase, job, inputVersion = run.version } = run.function

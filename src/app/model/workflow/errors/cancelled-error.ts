@@ -1,5 +1,3 @@
-/** The error that a workflow function receives from a step that was cancelled. */
-
 import { brandClass } from '../../../../common/base/brand.js'
 import type { Cancellation, CancelReason } from '../api/types.js'
 

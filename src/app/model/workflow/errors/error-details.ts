@@ -10,7 +10,7 @@ import { decode, encodeStrictly } from '../../entity/values/values.js'
 import type { TaskFailure } from '../api/types.js'
 import { classNamesOf, impliedClassNames } from './error-classes.js'
 
-/** The fields of an error, its causes and its members share this much. */
+/** The fields of an error, its causes and its `errors` (as in an `AggregateError`) share this much. */
 const FIELDS_BYTES_MAX = 4 * 1024
 /** The names of their classes, markers and omitted fields share this many characters. */
 const NAMES_LENGTH_MAX = 2 * 1024

@@ -1,5 +1,3 @@
-/** The error that a workflow function receives from a step that has failed permanently. */
-
 import { brandClass, brandObject } from '../../../../common/base/brand.js'
 import type { StepFailure } from '../api/types.js'
 import { fromStepError } from './failure.js'

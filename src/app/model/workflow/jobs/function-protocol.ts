@@ -32,7 +32,6 @@ export interface FunctionStart {
   readonly entries: number
   /** The first few of the outcomes that the function has yet to receive. */
   readonly ready: readonly ReadyOutcome[]
-  /** The run was cancelled or has failed, and the function is only running its `catch` and `finally` blocks. */
   readonly isUnwinding: boolean
 }
 
@@ -41,7 +40,7 @@ export interface ReplayStart extends FunctionStart {
   readonly stored: StoredValues
 }
 
-/** What schemas have parsed for a run, apart from its journal. */
+/** The values outside the journal that a replay checks against the present schemas. */
 export interface StoredValues {
   /** The input with which the run was started, unless the run has changed its version since. */
   readonly sentInput?: readonly [unknown]
@@ -59,7 +58,7 @@ export interface InboxSignal extends Pick<JournalOutcome, 'value' | 'bytes' | 'o
   readonly after?: string
 }
 
-/** An open step that waits for the next message of a handler. `key` comes from `listenerKeyOf`. */
+/** `key` comes from `listenerKeyOf`. */
 export interface Listener {
   readonly name: string
   readonly key: string
@@ -101,13 +100,9 @@ export interface TurnReport extends TurnActions {
   readonly at: number
   /** The step whose outcome the turn has delivered. It is missing in the first turn. */
   readonly node?: number
-  /**
-   * The job has delivered an inline step's result without waiting for its commit. That result is in the same report.
-   */
   readonly isEarly?: true
 }
 
-/** Why an execution cannot continue. */
 export interface FaultReport extends Extract<JobOutcome, { type: 'failed' }> {
   /**
    * The function has not caught the failure of this step. If the turn that delivered the failure is already in the

@@ -109,8 +109,8 @@ function endJob(ctx: RunContext, run: FunctionRun, { jobId, host, serial, fault 
   const { uncaught, abandonsSteps, ...outcome } = fault
   const hasBlamedStep = uncaught !== undefined && maybeBlameStep(ctx, run, uncaught)
   if (hasBlamedStep) return
-  // `abandonsSteps` says that the job has aborted inline steps, instead of waiting for their results. `jobEnded` is
-  // then left out on purpose. The run treats the job as lost, and so assumes that those steps may have had an effect.
+  // If the job has aborted inline steps, leave out `jobEnded`. The run then treats the job as lost, and so assumes that
+  // those steps may have had an effect.
   if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
   recordReport(ctx, { jobId, host, serial, durationMs: 0, outcome })
 }

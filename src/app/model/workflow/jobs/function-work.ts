@@ -43,7 +43,7 @@ import { isCurrentJob } from './jobs.js'
 /** A job gets this many outcomes at a time, and takes no more turns for one report. */
 export const TURNS_PER_REPORT_MAX = 200
 
-/** Returns the arguments of a new job. `claimId` identifies this host's period of ownership of the run's shard. */
+/** Returns the arguments of a new job. */
 export function functionStartOf(run: FunctionRun, claimId: string, hosted: EntityDefinition): FunctionStart {
   const { round, entries, unwinding, inputVersion } = run.function
   const ready = readyOutcomes(run)

@@ -53,7 +53,6 @@ export type JobOutcome = (
   | { readonly type: 'suspected' }
   /** The handler has begun. Only a task with a rate limit reports this. */
   | { readonly type: 'started' }
-  /** The handler is still running, long after its attempt has failed. */
   | { readonly type: 'overdue' }
   /** The report only carries progress or output. */
   | { readonly type: 'progressed' }
@@ -81,7 +80,6 @@ export interface JobReport {
   readonly chunks?: ChunkBatch
 }
 
-/** Whether a report only informs the run, and leaves the job open. */
 export function isNotice({ type }: JobOutcome): boolean {
   return ['started', 'suspected', 'progressed', 'overdue', 'interrupted'].includes(type)
 }
@@ -101,7 +99,6 @@ export function stepOfJob(run: RunState | undefined, jobId: Pick<JobId, 'started
   return runsOnWorker(step) ? step : undefined
 }
 
-/** Whether a task was lost so often that it may be crashing its hosts. */
 export function isSuspect({ losses }: WorkerStep): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }

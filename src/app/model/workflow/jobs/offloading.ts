@@ -24,7 +24,7 @@ import { childrenOf } from '../state/status.js'
 import type { StepState } from '../state/step.js'
 import { indexOf } from '../state/step-index.js'
 
-/** A run that holds no more than this has room for the largest result that is not stored apart. */
+/** Up to this size, a run still has room for one more result of `INLINE_BYTES_MAX`. */
 const HELD_BYTES_TARGET = VALUES_BYTES_MAX - INLINE_BYTES_MAX - 64 * 1024
 
 /** A value to store: the result of a step, or the `ResultPage` with the results that a map holds now. */

@@ -47,10 +47,7 @@ function excessOfSteps(
   return `the function would have ${openAfterTurn} open steps and compensations; expected at most ${STEPS_MAX}: use ctx.map, or start the steps in batches`
 }
 
-/**
- * A map (`ctx.map`) starts a child run for each item of a list, and its `concurrency` says how many may run at once. So
- * the sum over all maps bounds the number of their open children.
- */
+/** The sum of `concurrency` over all maps bounds the number of their open children. */
 function excessOfMaps(run: FunctionRun, steps: readonly NewStep[], leaving?: StepState): string | undefined {
   const staying = indexOf(run).total('mapConcurrency') - (leaving?.spec.concurrency ?? 0)
   const concurrency = steps.reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), staying)

@@ -94,11 +94,8 @@ export function journalTurnOf(
 }
 
 /**
- * Whether the run agrees with the outcome that a turn has received. The first turn receives none, and has no `node`.
- *
- * A worker does not wait for the run to commit the result of an inline step. It gives the result to the function at
- * once, in an *early* turn, and reports both together. That turn is valid only if the run has accepted the result, in
- * which case the step is in `completed`.
+ * Whether the run agrees with the outcome that a turn has received. The first turn receives none, and has no `node`. An
+ * early turn is valid only if the run has accepted the step's result, so that the step is in `completed`.
  */
 function hasRecordedOutcome(run: FunctionRun, turn: TurnReport, completed: ReadonlySet<number>): boolean {
   const { node, isEarly, isListenerUpdate } = turn

@@ -56,6 +56,7 @@ export function advanceFunction(run: FunctionRun, at: number): void {
   if (state.phase.name === 'closed' && state.unwinding !== undefined) return stop(run, state.unwinding, at)
   const notAwaited = state.ending?.type === 'returned' ? indexOf(run).total('independentChildren') : 0
   if (state.phase.name === 'closed' && remainingSteps(run) <= notAwaited) return endRound(run, at)
+  // A deploy may have added a signal handler, and only running the function can show that.
   const mustCheckHandlers = state.mustCheckHandlers === true && state.phase.name === 'active'
   if (mainStep.status === 'pending' && (hasWork(run) || mustCheckHandlers)) startAction(run, mainStep, at)
   setRunStatus(run, openStatusOf(run), at)
@@ -92,8 +93,8 @@ export function closeFunction(run: FunctionRun, at: number): void {
 }
 
 /**
- * Counts the steps that still do work in a closed round. The round waits for them, except for child runs. A run completes,
- * or continues as new, without those, and still keeps track of them.
+ * Counts the steps that still do work once the function is closed. That includes running children, which the callers
+ * subtract, because a run can complete or continue as new without them.
  */
 export function remainingSteps(run: FunctionRun): number {
   const index = indexOf(run)
@@ -101,7 +102,6 @@ export function remainingSteps(run: FunctionRun): number {
   return index.total('unsettled') - functionItself + index.size('loserCompensations')
 }
 
-/** Advances each step on the agenda, and then starts the queued inline steps. */
 function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
   const willContinue = ending?.type === 'continued' && unwinding === undefined
@@ -163,10 +163,11 @@ function holdBackLimitedSteps(run: FunctionRun, at: number): void {
 function maybeEndCleanup(run: FunctionRun, at: number): void {
   const { ending, unwinding, refusals } = run.function
   const mainStep = mainStepOf(run)
-  // A function that only lacks a host, as during a deploy, gets until the deadline.
+  // A function that only lacks a host, as during a deploy, has not failed, and may wait until the deadline.
   if (hasFailed(mainStep)) return giveUpCleanup(run, `the function cannot run: ${problemOf(mainStep)}`, at)
   if (unwinding !== undefined && refusals > REFUSALS_MAX)
     return giveUpCleanup(run, `the function asked for over ${REFUSALS_MAX} steps after its cancellation`, at)
+  // Wait while the function has not ended, or a step will still end without a signal, as a task or a sleep does.
   if (ending === undefined || indexOf(run).total('comingOutcomes') > 0) return
   if (unwinding !== undefined) closeFunction(run, at)
   else giveUpCleanup(run, 'they wait for a signal or a condition, and the function has returned', at)
@@ -185,7 +186,7 @@ function endRound(run: FunctionRun, at: number): void {
   setRunStatus(run, 'completed', at)
 }
 
-/** Gives up a wait, or an outcome that is ready. A signal that was matched stays in the inbox. */
+/** Gives up a wait, or an undelivered outcome. A signal that the wait was about to deliver stays in the inbox. */
 function abandon(run: FunctionRun, step: StepState, at: number): void {
   if (step.delivery !== undefined && step.delivery !== 'ready') return
   if (step.status === 'pending' || takesSignals(step)) setStatus(step, 'cancelled', at)

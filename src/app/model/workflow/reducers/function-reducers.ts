@@ -30,7 +30,6 @@ import { restarted } from './restart-reducer.js'
 import type { PublishedValue } from './turn-actions.js'
 import { applyTurn, publish, REMEMBERED_KEYS_MAX } from './turn-reducer.js'
 
-/** The name of the function's main step. */
 export const FUNCTION_NAME = 'function'
 
 export interface ContinuedEvent {
@@ -119,7 +118,7 @@ export const functionReducers = {
     offerSignals(run, stepAt(run, node), at)
     advance(run, at)
   }),
-  /** The run succeeds one that has left `count` signals to it. With that run's `keys`, it recognizes the senders' retries. */
+  /** The run has inherited `count` unread signals from its predecessor, whose `keys` let it recognize the senders' retries. */
   signalsInherited: reducer(({ function: state }, { count, keys }: { count: number; keys: readonly SignalKey[] }) => {
     state.inheritedCount = count
     state.signalKeys = [...keys]

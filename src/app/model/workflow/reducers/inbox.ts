@@ -1,12 +1,11 @@
 /**
  * Delivers a workflow function's signals, updates and timeouts in the order in which they came (decision 0122).
  *
- * Signals and updates are queued in the run's inbox. The function takes them with waits, such as `ctx.signal`, a
- * handler or a sleep. A wait that is *matched* with a signal has ended, and joins `ready`, the list of the steps whose
- * outcomes the function has yet to receive.
+ * A wait that is *matched* with a signal has ended, and joins `ready`, the list of the steps whose outcomes the function
+ * has yet to receive.
  *
- * Only the oldest signal that has a wait is matched, because the turn that receives it may open and close other waits.
- * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
+ * Only the oldest signal that has a wait is matched, because the turn that receives it may open and close other waits. A
+ * signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
 import { assert } from '../../../../common/base/assert.js'
@@ -148,8 +147,8 @@ export function mustOfferSignals(run: FunctionRun, step: StepState): boolean {
 }
 
 /**
- * Lets the signals in the inbox overtake the outcome of a step. It revokes the undelivered timeouts of their waits: to the
- * function those waits are still open, so a later signal must not pass theirs.
+ * Lets the signals in the inbox overtake the outcome of a step. A wait that has timed out is reopened if its signal has
+ * come since. The function has not seen that timeout, so it would otherwise get later signals and miss this one.
  */
 export function offerSignals(run: FunctionRun, step: StepState, at: number): void {
   const state = run.function
@@ -211,7 +210,7 @@ export function addressOfWait({ target, question, isUpdate }: Omit<StepSpec, 'in
   return addressKey({ name: target, question, isUpdate })
 }
 
-/** Returns a string that is equal for a handler and the steps that can wait for its messages. */
+/** Returns a string that is equal for a handler and its listeners. */
 export function listenerKeyOf(spec: Omit<StepSpec, 'inputs'>): string {
   return `${addressOfWait(spec)}${spec.isNonCancellable ? '/nonCancellable' : ''}`
 }

@@ -1,5 +1,3 @@
-/** The events of a run that concern its output. effects/output.ts decides when they are emitted. */
-
 import type { OutputContent } from '../rows/output-rows.js'
 import { type RunEntityState, type RunState, startedRun, workerStepAt } from '../state/run.js'
 import { touch } from '../state/status.js'

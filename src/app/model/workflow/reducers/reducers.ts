@@ -1,7 +1,4 @@
-/**
- * The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest, such as which
- * steps start. `touch` tells the run's index that a step has changed.
- */
+/** The events of a workflow run. */
 
 import { NO_STEP } from '../errors/failure.js'
 import { type Graph, stepNames } from '../graphs/graph.js'
@@ -43,7 +40,6 @@ import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
 import { stop } from './stop.js'
 
-/** Records a late result. */
 interface LateResultEvent extends StepEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
   readonly execution: number
   readonly value?: unknown
@@ -160,7 +156,7 @@ export const reducers = {
     if (report === null) delete run.reported
     else run.reported = report
   },
-  /** A handler has succeeded, but the step cannot use its result. */
+  /** Records a late result. */
   discarded(state: RunEntityState, e: LateResultEvent): void {
     const run = startedRun(state)
     const step = actionAt(run, e.node)

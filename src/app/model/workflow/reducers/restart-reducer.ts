@@ -1,10 +1,8 @@
 /**
- * Applies an operator's restart, which takes the run of a workflow function back to the moment before one of its turns.
+ * Applies a `RestartPlan` (commands/restart-plan.ts) to the run of a workflow function.
  *
- * That turn and all later ones are withdrawn: the steps that they asked for are forgotten, and the function takes those
- * turns again. The steps that earlier turns asked for are kept, and do not run again. If a withdrawn turn has received
- * the outcome of a kept step, that outcome is delivered again from the journal. The step has usually left the state by
- * then, so a placeholder step stands in for it.
+ * If a withdrawn turn has received the outcome of a kept step, that outcome is delivered again from the journal. The step
+ * has usually left the state by then, so a placeholder step stands in for it.
  */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
@@ -94,7 +92,7 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   for (const number of reopened) reopenStep(stepAt(run, number), at)
   // The command appends one entry to the journal, which records the withdrawal.
   state.entries++
-  // A refused update is not delivered again, so there may be no turn that would renew the step of its handler.
+  // A refused update is not delivered again, so no turn might come that would reopen its listener.
   if (keepsFirstTurn) state.mustCheckHandlers = true
   else if (redeliveries.length === 0) state.startsOver = true
   if (state.startsOver) delete state.oldPatches
@@ -106,8 +104,7 @@ export function restarted(run: FunctionRun, event: RestartedEvent): void {
   state.published = state.published.filter(({ round }) => round < state.round)
   const mainStep = mainStepOf(run)
   setStatus(mainStep, 'pending', at, NO_VALUE)
-  // The function starts with no failed attempts and no `losses` (attempts that were lost with their host). `execution`
-  // counts its restarts, and goes into the idempotency keys. So the steps that it asks for again get new keys.
+  // `execution` goes into the idempotency keys, so the steps that the function asks for again get new keys.
   Object.assign(mainStep, { failures: 0, losses: 0, execution: mainStep.execution + 1 })
   reopen(run, at)
   delete state.returnedAt
@@ -151,7 +148,6 @@ function reopenStep(step: StepState, at: number): void {
  * their updates, so it must not read them now.
  */
 function dropUnreadUpdates(state: FunctionState): void {
-  // The field `update` is the id of an update. A plain signal has none.
   const unread = new Set(state.signals.map(({ update }) => update))
   state.signals = state.signals.filter(({ isUpdate }) => !isUpdate)
   state.openUpdates = state.openUpdates.filter(([id]) => !unread.has(id))

@@ -63,7 +63,7 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
   setRunStatus(run, 'completed', at)
 }
 
-/** Takes a compensation whose turn has come as far as it can go. */
+/** Starts or advances a compensation that is next in order. */
 export function advanceCompensation(run: RunState, step: ActionStep, at: number): void {
   if (step.status === 'pending') startCompensation(run, step, at)
   if (step.kind === 'children') advanceChildren(run, step, at)

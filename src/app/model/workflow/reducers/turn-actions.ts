@@ -19,10 +19,7 @@ export interface NewStep {
   readonly spec: StepSpec
   /** What the step counts toward the run's size limit. */
   readonly bytes: number
-  /**
-   * A hash that identifies the step by its purpose, usually its name and arguments. The step's idempotency key is
-   * derived from this hash. A wait has none.
-   */
+  /** A wait has no cause. */
   readonly cause?: string
   /** A hash of the step's arguments, which a replay compares with the one in the journal. */
   readonly hash?: string
@@ -50,7 +47,6 @@ export interface PublishedValue extends SizedValue {
   readonly name: string
 }
 
-/** The reply to an update. */
 export interface UpdateAnswer {
   readonly update: string
   /** An encoded `Outcome`. */
@@ -71,7 +67,7 @@ export interface TurnActions {
   lost?: LostStep[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
-  /** Each update arrives as the outcome of a step that waits for it. These steps' updates were refused. */
+  /** The listeners whose updates were refused. */
   rejects?: string[]
   /** The names of the updates that the run must not admit any more in this round. */
   closedUpdates?: string[]
@@ -80,6 +76,6 @@ export interface TurnActions {
   ending?: Ending
   /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
   isCleaningUp?: true
-  /** The turn has delivered nothing and run no code. It only opens and closes the steps that listen for handlers. */
+  /** The turn has delivered nothing and run no code. It only opens and closes listeners. */
   isListenerUpdate?: true
 }

@@ -1,5 +1,3 @@
-/** Applies one turn of a workflow function to the state of its run. */
-
 import { roundCauseOf } from '../state/causes.js'
 import { type FunctionRun, type FunctionState, mainStepOf, stepAt, undoneBy } from '../state/run.js'
 import { hasCompensation, heldBytesOf, isActionStep, isSettled, setStatus, touch } from '../state/status.js'

@@ -1,11 +1,4 @@
-/**
- * The stored form of a workflow function's journal. See decision 0083.
- *
- * A journal's rows are written with the run's commits, and never change.
- *
- * A turn is taken back by appending a `Withdrawal`, after which replays skip it. A value that is too large for a turn
- * is spilled to a row of its own.
- */
+/** The stored form of a workflow function's journal (decision 0083). Its rows are written with the run's commits. */
 import type { ScannedKey } from '../../../../common/base/app-keys.js'
 import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
 import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
@@ -36,7 +29,6 @@ export interface StoredOutcome extends JournalOutcome {
 /** The short form of the commonest step: an inline step (`ctx.step`) whose first attempt has succeeded. */
 export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAfter: string | null]
 
-/** What the journal keeps of a turn. */
 export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
   /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */

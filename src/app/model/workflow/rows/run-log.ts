@@ -1,10 +1,7 @@
 import type { LogPolicy } from '../../entity/log/log-policy.js'
 import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 
-/**
- * How the log of the entity that holds a run is kept. That log is the run's history. It is kept whole, and erased at
- * once when the finished run's retention has passed.
- */
+/** A run's log is its history, so it is never trimmed. It is erased at once when the finished run's retention has passed. */
 export const RUN_LOG: LogPolicy = {
   startsEmpty: true,
   markFirst(commit) {

@@ -1,11 +1,8 @@
 /**
- * A cause identifies a run or a step by what it is for (decision 0146). Idempotency keys and child ids derive from it.
- * It contains no time, revision or step number. So if the cluster is restored from a backup and repeats a charge, the
- * charge has the same key, and the payment provider can deduplicate it.
+ * Computes the causes of runs, of a graph's steps, and of children (decision 0146). Those of a workflow function's steps
+ * are computed on its worker, by `StepCauses`.
  *
- * This file computes the causes of runs, of a graph's steps, and of children. The causes of a workflow function's steps
- * are computed on its worker, by `StepCauses`. A step's `execution` changes when an operator restarts the step. It is
- * hashed too, because such a repetition is meant to take effect.
+ * A step's `execution` is hashed too, because a step that an operator restarts is meant to take effect again.
  */
 import { assert } from '../../../../common/base/assert.js'
 import type { Sender } from '../../entity/context.js'

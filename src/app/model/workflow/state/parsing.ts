@@ -22,10 +22,10 @@ export interface SentMessage extends Address {
 
 export type ParsedMessage = Pick<QueuedSignal, 'value' | 'isEmpty' | 'isChecked' | 'origin'>
 
-/** What a worker has made of a message: a `ParsedMessage` as the reply, or an error. */
+/** The result of parsing a message on a worker: a `ParsedMessage` as the reply, or an error. */
 export type ParseOutcome = Outcome | { readonly issues: ValidationError['issues'] }
 
-/** What other hosts have made of the message in the current call. The command gets it as `Sender.driverData`. */
+/** How other hosts have parsed the message of the current call. The command gets it as `Sender.driverData`. */
 export interface EarlierParses {
   readonly checked?: CheckedHashes | undefined
   /** Set if this host lacks the run's version. */
@@ -89,7 +89,7 @@ export function parseValue(what: string, schema: Schema, value: unknown): unknow
   return copyIntoRun(what, validate(what, schema, cloneRunValue(value)))
 }
 
-/** Whether the run may take this message, for which its version may have a schema. */
+/** Whether the message must be parsed by the run's own version: the run may accept it, and may have a schema for it. */
 export function needsOwnSchemas(run: RunState, message: SentMessage): boolean {
   if (isFinished(run.status) || hasReceived(run, message)) return false
   if (run.function !== undefined) return run.stop === undefined && !hasResultAndIsClosed(run)

@@ -45,14 +45,12 @@ class PermitIndex {
     return this.#byHolder.get(holder) ?? []
   }
 
-  /** Adds a permit to the run. */
   add(permit: Permit): void {
     this.#run.permits ??= []
     this.#run.permits.push(permit)
     this.#enter(permit)
   }
 
-  /** Removes a permit from the run. */
   remove(permit: Permit): void {
     const { permits = [] } = this.#run
     permits.splice(permits.indexOf(permit), 1)

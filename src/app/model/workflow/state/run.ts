@@ -1,9 +1,4 @@
-/**
- * The stored state of a workflow run, and small functions that read it.
- *
- * No task queue is stored. The tasks to dispatch are exactly the steps whose status is 'running', so a commit cannot
- * record a result and lose the tasks that this result unblocks.
- */
+/** The stored state of a workflow run, and small functions that read it. */
 
 import { assert } from '../../../../common/base/assert.js'
 import type { UseCounts } from '../../entity/rows.js'
@@ -29,11 +24,7 @@ import {
  * inbox, it keeps a run's state within one row.
  */
 export const VALUES_BYTES_MAX = 512 * 1024
-/**
- * A job that was lost with its host this many times becomes a suspect. A worker that gets several suspects at first
- * runs only one of them. If it crashes again, the crash can be blamed on that job, and not on the others, which only
- * happened to be on the same host.
- */
+/** A job that was lost with its host this many times becomes a suspect. */
 export const LOSSES_UNTIL_SUSPECT = 2
 
 /** A run keeps this record from its request for a permit until it releases the permit. */
@@ -151,17 +142,17 @@ export interface FunctionState {
   signalKeys?: SignalKey[]
   /** How many signals the run has inherited from its predecessor. */
   inheritedCount?: number
-  /** Set if a handler has taken the signal of a start during a step, and the function has not waited again. */
+  /** A signal that a handler took during what may be the function's last steps. See reducers/late-signals.ts. */
   late?: { readonly name: string }
   /**
-   * The function would have ended on the outcome of the step `node`, so the signals that had come by `until` are
-   * delivered before any outcome. `count` says how often that outcome has been put off.
+   * Set if signals were waiting when the function tried to end on the outcome of the step `node`. Those that had come by
+   * `until` are delivered first. `count` says how often that outcome has been put off.
    */
   offer?: { readonly node: number; readonly until: number; readonly count: number }
   /** The ids and data hashes of the updates that have no answer yet, and of the last few that have one. */
   openUpdates: SignalKey[]
   answeredUpdates: SignalKey[]
-  /** The names of the updates whose refusals would use up this round, and which the run no longer admits. */
+  /** The names of the updates that the run no longer admits, because their refusals would fill this round's journal. */
   closedUpdates?: readonly string[]
   published: Publication[]
   lastPublishedVersion: number
@@ -177,10 +168,6 @@ export interface FunctionRun extends RunState {
   readonly function: FunctionState
 }
 
-/**
- * The state of a run. Its workflow is either a graph, which declares all its steps at the start, or a function, which
- * asks for steps as it runs.
- */
 export interface RunState {
   /** The version of the workflow whose code the run uses. It can change when a function continues as new. */
   version: number
@@ -209,7 +196,6 @@ export interface RunState {
   readonly result: StepInput
   status: RunStatus
   updatedAt: number
-  /** The number of restarts. */
   restarts: number
   /** With 'fail', an uncaught failure of a step fails the run. Otherwise the run is stuck. */
   readonly onFailure?: 'fail'
@@ -225,7 +211,6 @@ export interface RunState {
    * Set if this run repeats a failed child whose effects were not undone. It takes over that child's idempotency keys.
    */
   readonly keyOrigin?: KeyOrigin
-  /** Set if the run's workflow is a function. */
   readonly function?: FunctionState
   /**
    * Set if the run may have rows of output. It is 'inherited' while all of them were written by earlier runs with this
@@ -240,7 +225,7 @@ export interface RunState {
   readonly labels?: Labels
   /** The caller, such as a signed-in user, for whom the run was started. HTTP access rules check it. */
   readonly owner?: string
-  /** `CheckedHashes.input` of the start. A run that starts over must get that input again. */
+  /** The hash of the input that an access rule has approved. A run that starts over must parse its input to the same value. */
   readonly checkedInput?: string
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
   readonly limits?: readonly LimitSpec[]
@@ -275,7 +260,7 @@ export interface Predecessor {
    * `cause`. So a run that is started again with the same id and input gets new idempotency keys.
    */
   readonly inputs: UseCounts
-  /** The signals that this run and earlier ones have discarded. The start of the next run moves them there. */
+  /** The signals that this run and earlier ones have discarded. The next run takes them over when it starts. */
   readonly discarded?: DiscardedSignals
 }
 
@@ -343,7 +328,6 @@ export function isMainStep(run: RunState, { number }: Pick<StepState, 'number'>)
   return run.function !== undefined && number === MAIN_STEP
 }
 
-/** Returns the step that a compensation undoes. */
 export function undoneBy(run: RunState, { spec }: StepState): ActionStep {
   assert(spec.compensates !== undefined, 'the step is a compensation')
   return actionAt(run, spec.compensates)

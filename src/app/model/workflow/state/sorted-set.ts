@@ -20,7 +20,6 @@ export class SortedSet<T> {
     else this.items.splice(position, 1)
   }
 
-  /** Removes and returns the last item. */
   pop(): T | undefined {
     return this.items.pop()
   }

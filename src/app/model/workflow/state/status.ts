@@ -83,7 +83,7 @@ export function holdsValue({ bytes }: StepState): boolean {
   return bytes > 0
 }
 
-/** Whether a step has ended. A stuck one has not, because an operator can still repair it. */
+/** A stuck step is not settled, because an operator can still repair it. */
 export function isSettled(step: StepState): boolean {
   if (isInDoubt(step)) return false
   return hasValue(step) || step.status === 'skipped' || step.status === 'failed' || step.status === 'cancelled'
@@ -103,12 +103,10 @@ export function isRunningTask({ status, spec }: StepState): boolean {
   return status === 'running' && spec.type === 'task'
 }
 
-/** An inline step runs on the worker that runs its workflow function. */
 export function isRunningInline({ status, spec }: StepState): boolean {
   return status === 'running' && spec.type === 'step'
 }
 
-/** Whether a handler is still running long after its attempt has failed. */
 export function isOverdue(step: StepState): boolean {
   return runsOnWorker(step) && step.overdueOn !== undefined
 }
@@ -137,10 +135,7 @@ export function retryWarningOf(step: StepState): string | undefined {
   return repeated && `retrying ${step.name} would repeat ${repeated}, which may have taken effect and was not undone`
 }
 
-/**
- * A map whose results are too large for the run stores them outside it, in groups called pages. Returns whether such a
- * map has all its results, and only waits for the last of them to be written to a page.
- */
+/** Whether a map has all its results, and only waits for the last of them to be written to a page. */
 export function awaitsLastPage(step: StepState): boolean {
   const children = childrenOf(step)
   if (step.status !== 'running' || children?.largeBytes === undefined) return false

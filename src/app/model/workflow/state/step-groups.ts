@@ -63,7 +63,6 @@ export const ACTION_GROUPS = {
     childrenOf(step)?.stuck !== undefined,
   /** The steps that may have a message to send: a command, or a child's start, cancellation or retry. */
   maySend,
-  /** The maps that have all their results, and complete once the last of those are stored outside the run. */
   awaitingLastPage: awaitsLastPage,
   /**
    * The delivered steps that stay in the state only because something may still happen to them. For example, a lost
@@ -78,7 +77,6 @@ export const WORKER_GROUPS = {
   queuedInline: (step) => isQueued(step) && step.kind === 'job' && step.spec.limits === undefined,
   queuedTransactions: (step) => isQueued(step) && step.kind === 'transaction' && step.spec.limits === undefined,
   queuedWithLimits: (step) => isQueued(step) && step.spec.limits !== undefined,
-  /** The transaction steps whose attempt has ended, and of which the run must find out whether they have committed. */
   awaitingResolution: awaitsResolution,
   /** The transaction steps whose rows must be written or deleted. See effects/intents.ts. */
   withStaleIntent: (step) => step.kind === 'transaction' && step.intent !== requiredIntentOf(step),

@@ -89,7 +89,6 @@ export class StepIndex {
     for (const step of Object.values(steps)) this.add(step)
   }
 
-  /** Adds a step to the run. */
   add(step: StepState): void {
     this.#steps[step.number] = step
     for (const input of step.spec.inputs) {
@@ -159,7 +158,6 @@ export class StepIndex {
     return this.#entries.get(name)?.step
   }
 
-  /** Returns the step with the earliest `dueAt`. */
   nextDue(): StepState | undefined {
     this.#refresh()
     return this.#timers.items[0]?.step
@@ -239,7 +237,6 @@ export class StepIndex {
     }
   }
 
-  /** Adds `change` to the number of a step's inputs that have not ended, and returns the new number. */
   #countMissing({ number }: StepState, change: number): number {
     const missing = (this.#missingInputs[number] ?? 0) + change
     this.#missingInputs[number] = missing

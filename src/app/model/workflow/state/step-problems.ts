@@ -12,7 +12,6 @@ import type { ActionStep, ChildrenStep } from './step.js'
 export function problemOf(step: ActionStep): string | undefined {
   if (step.hasNoWorker) return noWorkerMessage(step)
   if (runsOnWorker(step) && step.overdueOn !== undefined) return overdueMessage(step, step.overdueOn)
-  // A 'children' step starts child runs. It is refused if no host has the versions that its next child requires.
   if (step.kind === 'children' && isRefused(step)) return refusalMessage(step)
   const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
   return step.error ?? (step.hasLateResult && late)

@@ -16,10 +16,8 @@ import { hasChildren, isAction, type StepSpec } from '../graphs/graph.js'
 import type { ValueKey } from '../rows/large-values.js'
 import type { KeyOrigin, StuckReport } from './child-protocol.js'
 
-/** The state of one step of a run. Stored and sent records refer to a step by its number, in a field named `node`. */
 export type StepState = ActionStep | WaitStep
 export type ActionStep = WorkerStep | CommandStep | ChildrenStep
-/** A step whose attempts run on workers. */
 export type WorkerStep = JobStep | TransactionStep
 
 /** The step that runs a workflow function comes first, because it adds the others. */
@@ -97,9 +95,8 @@ interface BaseAction extends BaseStep {
   /** The work has succeeded, but its result could not be stored. A retry would repeat the effect. */
   isResultLost?: true
   /**
-   * The step has a late result: a handler has succeeded, here or in a child, but the run could not use its result. For
-   * example, an attempt timed out, its retry succeeded, and then the first attempt succeeded too. So the effect may
-   * have happened twice.
+   * The step or one of its children has a late result. For example, an attempt timed out, its retry succeeded, and then the
+   * first attempt succeeded too. So the effect may have happened twice.
    */
   hasLateResult?: true
   /** Identifies the last few results that were reported, once the step may have had more than one. */

@@ -46,7 +46,7 @@ function isUsed(run: RunState, { status, number }: WaitStep): boolean {
 /** Divides the unread signals into those that go to a successor, and those that stay with this run. */
 export function divideUnreadSignals(run: RunState): { passedOn: SignalWithStart[]; left: QueuedSignal[] } {
   const unread = unreadSignalsOf(run)
-  // If the run has read none of the signals that it has inherited, its successor would not either, and so on for ever.
+  // A run that has read none of its inherited signals does not pass them on, or they could start new runs for ever.
   const hasReadInherited = unread.filter(({ isInherited }) => isInherited).length < (run.function?.inheritedCount ?? 0)
   const isPassedOn = (signal: QueuedSignal): signal is SignalWithStart =>
     signal.start !== undefined && allowsSuccessor(run, signal.start) && (hasReadInherited || !signal.isInherited)

@@ -18,7 +18,6 @@ import { forgetLostJob } from './function-steps.js'
 import { retryableItems } from './stuck.js'
 import { completeTransaction } from './transaction.js'
 
-/** A step remembers the ids of this many results. See `rememberResult`. */
 const RESULT_IDS_MAX = 3
 
 export interface StepEvent {

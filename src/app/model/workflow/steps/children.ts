@@ -137,7 +137,6 @@ export function openChild(run: RunState, step: ChildrenStep, item: number): void
   skipUncompletedItems(run, step)
 }
 
-/** Removes an item from the open children, and returns its child. */
 export function closeChild(children: Children, item: number): Child {
   children.toStop = children.toStop.filter(([each]) => each !== item)
   if (children.toRetry) children.toRetry = children.toRetry.filter(([each]) => each !== item)
@@ -147,7 +146,6 @@ export function closeChild(children: Children, item: number): Child {
   return child!
 }
 
-/** Drops the reports of the stuck children whose items match. */
 export function forgetStuck(children: Children, matches: (item: number) => boolean): void {
   if (children.stuck === undefined) return
   children.stuck = children.stuck.filter(([item]) => !matches(item))
@@ -270,9 +268,8 @@ function skipUncompletedItems(run: RunState, { spec, children }: ChildrenStep): 
 }
 
 export function countCompleted({ children, dueAt }: ChildrenStep, item: number): void {
-  // A refusal records that a child could not start, because no host had the required versions of the code. A completed
-  // child shows that this is over, even if the reply to its start has not arrived yet. But if `dueAt` is set, another
-  // item has been refused since, and the refusal stays.
+  // A completed child shows that a host has the required versions again, even if the reply to its start has not arrived.
+  // But if `dueAt` is set, another item has been refused since.
   if (dueAt === null) delete children.refusal
   children.lastCompleted = closeChild(children, item)
   children.completed++

@@ -86,7 +86,6 @@ export function handlesLateResult(run: RunState, stepNumber: number): boolean {
   return isUndoing && run.status !== 'terminated' && hasCompensation(step)
 }
 
-/** Whether a compensation has been started or skipped. */
 function isDecided({ status, startedAt }: ActionStep): boolean {
   return startedAt !== undefined || status === 'skipped'
 }
@@ -117,7 +116,6 @@ export function compensationChangedBy(run: RunState, source: number, value: unkn
 
 /** Whether each step of a finished run has had no effect, or has been compensated. */
 export function isUndone(run: RunState): boolean {
-  // `firstEffect` names a step that may have had an effect, and has since left the state of a function's run.
   return run.status !== 'terminated' && run.function?.firstEffect === undefined && stepsNotUndone(run).length === 0
 }
 

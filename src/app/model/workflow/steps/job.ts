@@ -10,7 +10,6 @@ import { forgetLostJob } from './function-steps.js'
 type JobEvent = StepEvent & AttemptInfo
 
 export const jobEvents = {
-  /** A handler is still running long after its attempt has failed. */
   overdue(step: WorkerStep, { host }: JobEvent & { host: string }): void {
     step.overdueOn = host
     step.isUncertain = true

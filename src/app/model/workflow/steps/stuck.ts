@@ -53,7 +53,6 @@ export function isStuckUndoing(step: StepState): boolean {
   return children.stuck.length === children.open.length && reportsOf(step).every(({ phase }) => phase === 'undoing')
 }
 
-/** Returns the steps that a stopping run waits for before it compensates. */
 export function forwardSteps(run: RunState): StepState[] {
   return allSteps(run).filter(isForwardStep)
 }

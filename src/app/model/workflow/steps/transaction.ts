@@ -1,7 +1,6 @@
 /**
- * The extra reducers of a step of `ctx.transaction`, which also has all the reducers of a job. From the start of
- * an attempt, such a step is in doubt, until the run knows whether it has committed. effects/intents.ts explains how it
- * finds out.
+ * The extra reducers of `ctx.transaction`. Its step has `isInDoubt` from the start of an attempt until the run knows
+ * whether it has committed (effects/intents.ts).
  */
 
 import type { TransactionStep } from '../state/step.js'

@@ -84,6 +84,7 @@ export class IndexBuilder {
     const { indexes } = shard
     // Only the builds that exist now may advance. One that begins during this page has missed some of its visits.
     const buildsAtStart = indexes.builds.map(({ id }) => id)
+    // The visits below fill this again, with the entities whose entries cannot be computed.
     indexes.blockers.clear()
     // An entity that was created just before its shard learnt of an index may still be in a batch, and the scan must
     // find it.

@@ -19,8 +19,8 @@ interface Condition {
 /**
  * The open calls of `ctx.condition(predicate)` in one execution of a workflow function.
  *
- * The predicates are checked whenever the function comes to rest in a turn. A condition that does not hold by the end
- * of its first turn becomes a step, which gives it a timer and lets the run cancel it.
+ * The predicates are checked whenever the function has nothing left to run in a turn. A condition that does not hold by the
+ * end of its first turn becomes a step, which gives it a timer and lets the run cancel it.
  *
  * A condition in a branch that has lost its `ctx.race` is no longer checked, and waits to be cancelled.
  */

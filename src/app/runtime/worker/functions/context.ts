@@ -1,10 +1,8 @@
 /**
- * Builds the `ctx` of a workflow function. Each method validates its arguments, and adds a step to the function's
- * `Execution` (the `target`). A step is described by a `StepSpec`, the same type that describes the steps of a graph.
+ * Builds the `ctx` of a workflow function. Each method validates its arguments, and adds a step to the `Execution`.
  *
- * Misuse of `ctx` does not throw, because the function could catch the error and go on. Each method runs inside
- * `target.guard`, which records the error as a fault that stops the execution, and returns undefined. The method then
- * returns a stand-in, usually a promise that never settles. Each `??` after a guard supplies such a stand-in.
+ * After a misuse, `target.guard` records a fault and returns undefined. Each `??` after a guard then supplies a stand-in,
+ * usually a promise that never settles.
  */
 
 import { AsyncResource } from 'node:async_hooks'
@@ -95,7 +93,6 @@ interface WaitOptions {
   readonly question?: string
 }
 
-/** What a context needs of its `Execution`. */
 export interface ContextTarget extends StepTarget {
   readonly runId: string
   readonly nowMs: number
@@ -179,7 +176,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
         expectOptions(options, { ...TIMEOUT_OPTION_TYPES, question: 'a string or undefined' })
         target.expectDeclared('signals', name)
         const { question } = options
-        // Without its question, the wait would take any answer.
+        // `{ question: undefined }` is an error, because the wait would take any answer.
         if ('question' in options) expectId('question', question)
         return add({ type: 'signal', target: name, ...deadlineOf(options), ...(question && { question }) })
       }),
@@ -374,7 +371,7 @@ function stepNameOf(name: unknown): string {
   return isPlain ? name : escapedName(name, { separator: '#', lengthMax: NAME_LENGTH_MAX })
 }
 
-/** The name of a patch holds no data, and so is not escaped. */
+/** A step's name may contain data, such as an id, and so is escaped. A patch's name is a constant, so a bad one is an error. */
 function expectPatchName(name: unknown): void {
   if (stepNameOf(name) === name) return
   throw invalidArgument('the name', name, `1 to ${NAME_LENGTH_MAX} characters other than "#"`)

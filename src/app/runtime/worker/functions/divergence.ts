@@ -37,7 +37,6 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
   )
 }
 
-/** Builds the message for a replay that went wrong in the given turn. */
 export function divergence({ outcome, steps }: JournalTurn, difference: string): string {
   const place = outcome ? `after ${outcome.step}` : 'at its start'
   // A restart from a step repeats the turn that asked for it, and all later turns. So naming a step of this turn
@@ -52,7 +51,7 @@ export function missingHandler(what: string): string {
   return `the function has diverged: it has received ${what}, but the code has no handler for it at that point. ${advice}`
 }
 
-/** Builds the message for a wait that has timed out, and that the code would take for fulfilled. */
+/** Builds the message for a wait that has timed out, although the code now gives it no timeout. */
 export function missingTimeout(step: string): string {
   const advice = 'Roll back, or guard the removal of the timeout with ctx.patched'
   return `the function has diverged: its wait ${step} has timed out, but the code gives it no timeout. ${advice}`
@@ -76,7 +75,10 @@ export function parseDivergence(message: string): { where: string; recorded: str
   return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
 }
 
-/** Steps of one name that have changed places would get each other's results. A step may gain or lose its subject. */
+/**
+ * If a loop now visits its orders in reverse, `charge` and `charge#2` would get each other's results. Their subjects reveal
+ * that. Adding or removing a subject is allowed.
+ */
 function differenceInSubjects(recorded: JournalTurn, replayed: JournalTurn): string | null {
   const hashes = new Map(recorded.steps.map(({ name, subjectHash }) => [name, subjectHash]))
   for (const step of replayed.steps) {

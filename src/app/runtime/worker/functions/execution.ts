@@ -1,4 +1,3 @@
-/** Runs the code of a workflow function, and records the steps that it requests. */
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
@@ -119,7 +118,7 @@ export interface FunctionCall {
 export interface Assumptions {
   /** The listeners of the refused updates that must not be given to their handlers. */
   readonly skippedUpdates?: ReadonlySet<string>
-  /** The patches whose changes the run has made before they were guarded. */
+  /** The patches to treat as true, because the run took their new path before `ctx.patched` guarded it. */
   readonly unmarkedPatches?: readonly string[]
 }
 
@@ -163,7 +162,7 @@ export class Execution implements ContextTarget {
   /** Whether the next round would use a higher version of the function. Only live turns depend on it. */
   hasNewerVersion = false
   ending: Ending | null = null
-  /** The value with which a replay must end too. It precedes the `output` schema, which a replay does not run. */
+  /** The result before the `output` schema has parsed it. A replay skips that schema, so it is compared with this. */
   comparedEnding: unknown
   /** If any, the last live turn must be taken again with these addresses in `Inbox.unclaimed`. */
   unclaimed: readonly string[] = []
@@ -306,7 +305,6 @@ export class Execution implements ContextTarget {
       this.fault = { ...this.fault, outdatedRefusal: recorded.outcome!.step }
   }
 
-  /** Runs the implementation of `ctx.<what>`. An error, or a call between turns, sets `fault` and returns undefined. */
   guard<T>(what: string, action: () => T): T | undefined {
     if (this.#turn === null)
       this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
@@ -406,7 +404,10 @@ export class Execution implements ContextTarget {
     return remove
   }
 
-  /** A function whose outcome is decided is not retried, so then any error refuses. So does one that the journal has. */
+  /**
+   * Whether an error of an update's handler refuses the update, instead of being a fault. A bug such as a `TypeError` does
+   * so only if the journal has that refusal, or if the run's outcome is decided, so that no retry would follow.
+   */
   isRefusal(step: string, error: unknown): boolean {
     if (this.#isDecided || this.#recorded?.rejects?.includes(step)) return true
     return !isProgrammingError(error) || this.#stepErrors.has(error)
@@ -471,7 +472,7 @@ export class Execution implements ContextTarget {
     this.#keyWarning ??= { message, isRecorded: false }
   }
 
-  /** A map whose items are not counted still gives each its own key, which then depends on the order of the maps. */
+  /** Past `COUNTED_ITEMS_MAX`, each item still gets its own idempotency key, but that depends on the order of the maps. */
   #countItems(workflow: string, items: readonly unknown[]): Pick<StepSpec, 'earlierOccurrences'> {
     if (this.causes.canCountItems) return { earlierOccurrences: this.causes.countItems(workflow, items) }
     const problem = `the function has mapped ${COUNTED_ITEMS_MAX} items, so further ones may get other idempotency keys after a restore`
@@ -703,7 +704,7 @@ export class Execution implements ContextTarget {
     if (open === undefined) return this.#deliverMessage(outcome)
     const problem = this.#variables?.takeProblem(step)
     if (problem && cancelled === undefined) this.log.warn(problem)
-    // A wait that has timed out has no bytes.
+    // `bytes` is 0 if the wait has timed out.
     this.#open.remove(open, { hasSignal: bytes > 0 })
     if (cancelled !== undefined) return open.promise.settle('rejected', new CancelledError(step, cancelled))
     if (error === undefined) {

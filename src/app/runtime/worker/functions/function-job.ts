@@ -1,9 +1,3 @@
-/**
- * The job with which a worker runs a workflow function.
- *
- * Between jobs the function's execution is cached, which saves replaying the journal. The worker drains while it stops,
- * or while the app is paused.
- */
 import { messageOf, RejectedError } from '../../../model/entity/calls/outcome.js'
 import { decode, encode } from '../../../model/entity/values/values.js'
 import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/api/task.js'
@@ -42,7 +36,6 @@ const BLOCKED_ATTEMPTS_MAX = 2
 const NO_REPAIR =
   'the function has already acted on this failure, so a retry of the step would not help; restart the run from that step, catch the error, or cancel the run'
 
-/** What a function's job needs of its `Worker`. */
 export interface FunctionHost extends InlineStepsHost {
   readonly executions: ExecutionCache<JournaledExecution>
   readonly isDraining: boolean
@@ -54,9 +47,8 @@ export interface FunctionHost extends InlineStepsHost {
 /**
  * Runs a workflow function on a worker until it has nothing to do there (decision 0083).
  *
- * The job repeats one cycle: it takes a turn for each outcome at hand, reports the turns, and starts the inline steps
- * that the reply lists. No step therefore starts before the turn that asked for it is committed. The result of an inline
- * step is delivered at once and reported together with its turn, so a sequence of steps costs one commit each.
+ * The job repeats one cycle: it takes a turn for each outcome at hand, reports the turns, and starts the inline steps that
+ * the reply lists. No step therefore starts before the turn that asked for it is committed.
  */
 export class FunctionJob implements WorkerJob {
   readonly spec: JobSpec
@@ -119,7 +111,6 @@ export class FunctionJob implements WorkerJob {
     }
   }
 
-  /** The run has new work for this job. */
   wake(): void {
     this.#isWoken = true
     this.#onWake()
@@ -268,8 +259,7 @@ export class FunctionJob implements WorkerJob {
     this.#function.execution.isUnwinding = this.#work.isUnwinding
     this.#function.execution.hasNewerVersion = this.#start.hasNewerVersion
     this.#function.execution.listeners.setOpen(this.#work.listeners)
-    // Results of inline steps are delivered early, before the run has recorded them. But not if a signal may have come
-    // first, because only the run knows that order.
+    // Take no early turn if a signal may have come before the step's result, because only the run knows that order.
     const early =
       mayHaveSignals || !this.#function.takesEarlyTurns ? [] : results.flatMap(({ success }) => success ?? [])
     // Undefined stands for the first turn, which starts the function and has no outcome.
@@ -329,7 +319,6 @@ export class FunctionJob implements WorkerJob {
     }
   }
 
-  /** Sends a report, and acts on its reply. */
   async #sendReport(content: Pick<FunctionReport, 'entries' | 'results' | 'turns' | 'state' | 'fault'>): Promise<void> {
     if (this.isStopped) return this.#steps.resend(content.results)
     this.#sequence++

@@ -30,7 +30,6 @@ export interface Callbacks {
   readonly validator?: Handler | undefined
 }
 
-/** What the handlers need from the function's `Execution`. */
 interface HandlersDeps extends Pick<StepTarget, 'guard' | 'scopes'> {
   readonly log: LeveledLogger
   /** Whether an error of an update's handler refuses that update. Any other error is a bug. */
@@ -48,12 +47,8 @@ interface Registration extends Callbacks {
 }
 
 /**
- * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution of a workflow function (decision 0122).
- *
- * This class knows which handlers the code has set, and calls them. Setting one is no part of the history that a replay
- * compares. `Listeners` tells the run about them.
- *
- * Calls of `guard` turn an error, or a use of `ctx` at the wrong time, into a fault that stops the execution.
+ * Implements `ctx.onSignal` and `ctx.onUpdate` for one execution (decision 0122). A replay does not compare which handlers
+ * are set, so a deploy can add one. `Listeners` tells the run about them.
  */
 export class Handlers {
   /** The number of calls that have not ended. */
@@ -118,7 +113,6 @@ export class Handlers {
     }
   }
 
-  /** Answers an update with an error. */
   refuse({ name, step, update }: ReceivedSignal, error: unknown): void {
     this.#target.addRejection(step)
     this.#target.addAnswer({ update: update!, outcome: this.#encodeError(name, error) })
@@ -175,7 +169,6 @@ export class Handlers {
   }
 }
 
-/** Whether an error is a `CancelledError`, or an `AggregateError` of `Promise.any` that contains one. */
 export function isCancellation(error: unknown): boolean {
   return error instanceof CancelledError || (error instanceof AggregateError && error.errors.some(isCancellation))
 }

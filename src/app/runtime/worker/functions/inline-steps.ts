@@ -21,7 +21,6 @@ const NO_ARGUMENTS = encode([]).slice()
 export interface InlineResult {
   /** An encoded `JobReport`. */
   readonly report: Uint8Array
-  /** Set if the attempt has succeeded. It is early: the function may get it before the run has recorded it. */
   readonly success: (ReadyOutcome & { readonly isEarly: true }) | null
   /** Identifies the attempt within its run, by the numbers of its step and its job. */
   readonly key: string

@@ -47,10 +47,7 @@ const LARGE_VALUE_DISCOUNT = 16
  */
 const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
-/**
- * An outcome that the function can receive now. Undefined stands for the start of the function. An early outcome is the
- * result of an inline step that the run has not recorded yet.
- */
+/** An outcome that the function can receive now. Undefined stands for the start of the function. */
 type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
 
 interface LiveTurn {
@@ -69,10 +66,7 @@ export interface JobLink {
   store(values: readonly PendingValue[]): Promise<void>
 }
 
-/**
- * An `Execution` with its position in a journal. It reads the turns that it has missed from the store, and runs the
- * function's code as a handler of the host. It can outlive a job in the `ExecutionCache`.
- */
+/** An `Execution` with its position in a journal. It can outlive a job in the `ExecutionCache`. */
 export class JournaledExecution {
   /** The length that the journal has once all turns of the execution are committed. */
   entries = 0
@@ -91,7 +85,7 @@ export class JournaledExecution {
   #failedUpdate: { readonly id: string; readonly error: unknown } | null = null
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
-  /** See `Inbox.unclaimed`. It is for the turn that is being taken again. */
+  /** The addresses of queued signals that the discarded turn did not listen for. Its next attempt skips those signals. */
   readonly #unclaimed = new Set<string>()
 
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
@@ -103,8 +97,7 @@ export class JournaledExecution {
     this.#scope = {
       description,
       logFields,
-      // The watchdog lets a handler block the event loop for its usual limit, or for `timeoutMs` if that is longer. So
-      // 0 gives the code between steps just the usual limit, which is also that of an entity's handler.
+      // With 0, the watchdog gives the code between steps only its usual limit, as it does an entity's handler.
       timeoutMs: 0,
       // An unhandled rejection is only logged, and is no fault. Whether Node.js reports one depends on real time, so a
       // replay could behave differently.
@@ -142,8 +135,7 @@ export class JournaledExecution {
     if (!this.#isInputLoaded) await this.#loadInput()
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
-    // A withdrawal is a journal entry that takes earlier turns back, for a restart or a retry. This execution may have
-    // taken one of those turns, and cannot undo it. So a new execution replays the journal from its start.
+    // This execution may have taken a turn that is now withdrawn, and cannot undo it. So replay from the start.
     if (this.entries > 0 && missed.some(isWithdrawal)) {
       missed = await this.#read(0, entries)
       this.#execution = this.#newExecution()
@@ -178,7 +170,8 @@ export class JournaledExecution {
     nowMs: () => number,
   ): Promise<TurnReport[]> {
     const execution = this.#execution
-    // A new handler may take a signal that came before these outcomes, so the run must order them again.
+    // If a deploy has changed the signal handlers, report only that. A new handler may take a signal that came before these
+    // outcomes, so the run must order them again.
     const listenerUpdate = execution.maybeUpdateListeners()
     if (listenerUpdate !== null) {
       this.entries++
@@ -195,16 +188,12 @@ export class JournaledExecution {
       if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
       const isSignal = delivery !== undefined && execution.waitsForSignal(delivery.step)
       if (isSignal && hasChangedInbox) break
-      // The value of an outcome can be elsewhere in two ways, which are resolved one after the other.
-      //
-      // First, a spilled value was moved from the run's state to a row of the journal. That row has to be read, unless
-      // the run has sent the value along in `encoded`. The result is `outcome`.
+      // A spilled value has to be read from its row, unless the run has sent it along in `encoded`.
       const outcome =
         delivery?.isSpilled && delivery.encoded === undefined
           ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
           : delivery
-      // Second, the value may be only a reference to a large value, which is stored outside the journal. The function
-      // receives `loaded`, which has the value itself. The journal keeps the reference, as in `outcome`.
+      // The function receives a large value itself (`loaded`), while the journal keeps the reference (`outcome`).
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
       const signals = this.#signalsFor(delivery, inbox)
       const actions = await this.#runUserCode(() =>
@@ -239,7 +228,7 @@ export class JournaledExecution {
     return reports
   }
 
-  /** The run has refused an early turn that has set a handler, and its journal has this length. */
+  /** Discards an early turn that has set a signal handler without seeing the inbox. `entries` is the journal's length. */
   discardEarlyTurn(entries: number): void {
     this.entries = entries
     this.takesEarlyTurns = false
@@ -255,10 +244,7 @@ export class JournaledExecution {
     return (await this.#runUserCode(() => repairOf(this.#call, { entries, step }, this.#pause))) ?? null
   }
 
-  /**
-   * Returns whether the last of these turns, which ends the function, counts. In development, a replay of all turns must
-   * end in the same way.
-   */
+  /** In development, replays all turns, and returns false unless the function ends in the same way. */
   async #checkEnding(uncommitted: readonly LiveTurn[]): Promise<boolean> {
     if (!this.#ports.checksReplay) return true
     const execution = this.#execution
@@ -269,7 +255,7 @@ export class JournaledExecution {
     return execution.fault === null
   }
 
-  /** See `findSuspicions`. All turns must be committed. */
+  /** Returns warnings about a run that replays, such as an input that lacks a new field. All turns must be committed. */
   async findSuspicions(stored: StoredValues): Promise<string[]> {
     const execution = this.#execution
     const { signals, updates } = this.#call.schemas ?? {}
@@ -278,7 +264,7 @@ export class JournaledExecution {
     return (await this.#runUserCode(() => findSuspicions(this.#call, { execution, turns, stored }, this.#pause))) ?? []
   }
 
-  /** Returns what the function publishes at the end of a replay, or nothing if a getter fails for that state. */
+  /** Returns the values of `ctx.publish` at the end of a replay, or none if a getter throws. */
   async readPublished(): Promise<PublishedValue[]> {
     const values = await this.#runUserCode(async () => this.#execution.publications.takeChanges())
     return this.#execution.fault === null ? (values ?? []) : []
@@ -289,10 +275,13 @@ export class JournaledExecution {
     if (warning !== undefined) firstTurn.warnings = [...(firstTurn.warnings ?? []), warning]
   }
 
-  /** Returns the signals that a new handler may take in this delivery's turn. */
+  /**
+   * Returns the queued signals that `ctx.onSignal` may deliver within this turn. The list stops at a signal that came
+   * `after` a timeout which the function has yet to receive.
+   */
   #signalsFor(delivery: Delivery, inbox: readonly InboxSignal[]): readonly InboxSignal[] {
     if (delivery === undefined) return inbox
-    // The inbox is older than an early outcome, so the run checks whether such a turn has missed a signal.
+    // `inbox` may be out of date by now. The run refuses an early turn that has missed a signal.
     if (delivery.isEarly) return []
     const others = inbox.filter(({ node }) => node !== delivery.node)
     const end = others.findIndex(({ after }) => after && after !== delivery.step && this.#execution.isOpen(after))
@@ -306,8 +295,13 @@ export class JournaledExecution {
   }
 
   /**
-   * Has the last turn taken again if that can go better. The turn is not committed and has had no effects, except on
-   * variables, so an execution that has never seen it can go on.
+   * Discards the last turn, so that a new execution takes it again. That is safe, because an uncommitted turn has changed
+   * only variables. There are three cases:
+   *
+   * - A queued signal that nothing listens for has held back one for a new handler. The next attempt skips it.
+   * - An early turn has set a handler and then failed, perhaps for lack of a queued signal. The next attempt sees the
+   *   inbox.
+   * - The turn of an update has hit a bug. The next attempt refuses that update.
    */
   #maybeDiscardTurn(delivery: Delivery, actions: TurnActions | undefined): void {
     const { fault, unclaimed } = this.#execution
@@ -316,7 +310,6 @@ export class JournaledExecution {
       return this.#spoil()
     }
     if (fault === null) return
-    // The code may rely on a signal that an early turn cannot see.
     if (delivery?.isEarly && actions?.newHandlers !== undefined) return this.discardEarlyTurn(this.entries)
     if (delivery?.update === undefined || delivery.update === this.#failedUpdate?.id || !undoesUpdate(fault)) return
     this.#failedUpdate = { id: delivery.update, error: fault.error }
@@ -411,7 +404,6 @@ export class JournaledExecution {
     )
   }
 
-  /** Lets the event loop run during a long replay. */
   readonly #pause = async () => {
     await new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
     await this.#ports.scheduler.backgroundTurn('replays', this.#call.workflow)

@@ -33,7 +33,7 @@ export class Listeners {
     this.#open.delete(name)
   }
 
-  /** Notes the listeners of a recorded turn, and returns their number. Each queued signal that it took stands for one. */
+  /** Notes the listeners of a recorded turn, and returns their number. A signal taken from the inbox counts as one too. */
   noteRecorded({ steps, signals = [] }: JournalTurn): number {
     const opened = steps.filter(({ type }) => type === 'handler')
     for (const { name } of opened) this.#names.add(name)

@@ -1,11 +1,10 @@
 /**
- * Detects that a workflow function has come to rest, which ends its turn. That is the moment when no microtask and no
- * *tick* (a callback of `process.nextTick`) is left, before any timer or I/O callback can run. Streams alternate
- * between both queues, so no fixed number of passes is enough for every function, and `setImmediate` would let I/O into
- * a turn.
+ * Detects that a workflow function has nothing left to run, which ends its turn. That is the moment when no microtask and
+ * no *tick* (a callback of `process.nextTick`) is left, before any timer or I/O callback can run. Streams alternate between
+ * both queues, so no fixed number of passes is enough for every function, and `setImmediate` would let I/O into a turn.
  *
- * Node.js does not expose the tick queue. But every tick takes the next async id, and so does a new `AsyncResource`. So
- * if two ids that we take are consecutive, nobody has added a tick in between.
+ * Node.js does not expose the tick queue. But every tick takes the next async id, and so does a new `AsyncResource`. So if
+ * two ids that we take are consecutive, nobody has added a tick in between.
  */
 import { AsyncResource } from 'node:async_hooks'
 import { processWide } from '../../../../common/base/process-wide.js'

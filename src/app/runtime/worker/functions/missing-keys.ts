@@ -44,7 +44,8 @@ function missingInInput(call: FunctionCall, sent: StoredValues['sentInput']): Pa
   const schema = call.schemas?.input
   const input = tryInputOf(call)
   const ofSent = sent === undefined || isLargeValue(sent[0]) ? undefined : keysFor(schema, sent[0])
-  // A later round may have another shape than the first. That the schema rejects a parsed value means nothing.
+  // After `continueAsNew`, the input may have another shape than what was sent, so check the input itself. Ignore a
+  // rejection of it: a schema that turns a string into a date rejects its own output.
   const { given } = ofSent === undefined || call.isContinued ? keysFor(schema, input) : ofSent
   return [...given, ...(ofSent?.required ?? [])].find((path) => lacks(input, path))
 }
@@ -67,7 +68,7 @@ function receivedMessagesOf(turns: readonly JournalTurn[]): StoredValues['queued
     .map((outcome) => ({ ...outcome, name: messageNameOf(outcome.step), isUpdate: outcome.update !== undefined }))
 }
 
-/** Returns the keys in the schema's result for a value, or else those for whose lack it rejects the value. */
+/** If the schema accepts `sample`, `given` has the keys of its output. Otherwise `required` has the missing keys. */
 function keysFor(schema: Schema | undefined, sample: unknown): { given: Path[]; required: Path[] } {
   const none = { given: [], required: [] }
   if (schema === undefined) return none

@@ -10,9 +10,7 @@ const BRANCH_ADVICE =
   'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
 const RACE_ADVICE = 'use ctx.race instead of Promise.race, give the wait a timeout, or await its promise again'
 
-/**
- * A step of a workflow function whose outcome has not been delivered. Only an inline step (`ctx.step`) has a `body`.
- */
+/** Only an inline step has a `body`. */
 export interface OpenStep {
   readonly name: string
   readonly spec: StepSpec
@@ -24,16 +22,12 @@ export interface OpenStep {
 }
 
 /**
- * The steps that a workflow function has asked for, and whose outcomes it has not received.
- *
- * It also notices when the function is about to lose an outcome. For example, after `Promise.race([waitForSignal('a'),
- * sleep(…)])` has timed out, the wait is still open, and would swallow the next signal. Each `StepPromise` tells how
- * the function has used it: it is *handled* if anything has awaited it or called `then`, and *ignored* if it was only
- * passed to races that it has lost.
+ * The open steps of an execution. It also notices when the function is about to lose an outcome. For example, after
+ * `Promise.race([waitForSignal('a'), sleep(…)])` has timed out, the wait is still open, and would swallow the next signal.
  */
 export class OpenSteps {
   readonly #byName = new Map<string, OpenStep>()
-  /** The open wait for each *address*, which identifies the signals that a step takes. */
+  /** The open wait for each address. */
   readonly #listeners = new Map<string, OpenStep>()
   /** For each address, the last step that has received a signal. */
   readonly #lastReceivers = new Map<string, OpenStep>()
@@ -119,9 +113,7 @@ export class OpenSteps {
    * timeout.
    */
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
-    // A promise is *awaited* if the function waits for it directly, and *observed* if any code would run with its
-    // result, even just a `then` callback. An older timer counts only if it is awaited. For other steps, being observed
-    // is enough.
+    // An older timer counts only if it is awaited directly. For other steps, a `then` callback is enough.
     const waiting = [...this.#byName.values()]
       .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
       .filter(({ name, spec, promise }) =>

@@ -36,7 +36,7 @@ export class QueuedSignals {
   readonly #deps: QueuedSignalsDeps
   #workLeft: number
 
-  /** A replay must deliver all that its turn has recorded. */
+  /** A replay ignores `WORK_MAX`, because it must deliver every signal that the turn has recorded. */
   constructor({ signals, unclaimed }: Inbox, deps: QueuedSignalsDeps, { isReplay }: { isReplay: boolean }) {
     this.remaining = [...signals]
     this.#unclaimed = unclaimed
@@ -62,8 +62,9 @@ export class QueuedSignals {
   }
 
   /**
-   * Returns the addresses that nothing listens for, if their signals have held back one for a new handler. That shows
-   * only when the turn has ended, so the turn must then be taken again.
+   * Returns the addresses that nothing listens for, if their signals have held back one for a new handler. Say that A and B
+   * are queued, and the turn sets a handler only for B. B waits behind A, whose handler might still be set. Only the end of
+   * the turn shows that it was not, so the turn must be taken again.
    */
   findUnclaimed(newHandlers: readonly string[]): string[] {
     const addresses = this.remaining.map(({ address }) => address)

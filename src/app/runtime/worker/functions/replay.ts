@@ -24,14 +24,13 @@ const TURNS_PER_SLICE = 200
 const VERIFICATION_MAX = { replays: 16, turns: 256 }
 /**
  * Each refused update that the code would now accept costs one more replay. Beyond both of these limits the run diverges,
- * and needs a patch. Skipping all its refusals at once would lose what their handlers have counted.
+ * and needs a patch. Skipping all its refusals at once would lose what their handlers did before they threw, such as
+ * counting wrong passwords.
  */
 const OUTDATED_REFUSALS_MAX = { replays: 32, turns: 100_000 }
 
-/** Lets the event loop run. */
 export type YieldToEventLoop = () => Promise<void>
 
-/** Replays turns until one of them has a fault. */
 export async function replayTurns(
   execution: Execution,
   turns: readonly JournalTurn[],
@@ -83,8 +82,8 @@ export async function findSuspicions(
 }
 
 /**
- * Describes the handlers that a run would have, had it not missed one of its patches. A signal for which the old path
- * has waited is left out, because that path reads it.
+ * Describes the handlers that a run lacks because they are behind a `ctx.patched` that is false for it. A signal that the
+ * old path waits for is left out, because it is still read.
  */
 async function findHiddenHandlers(
   call: FunctionCall,

@@ -1,6 +1,6 @@
 import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/rows/journal.js'
 
-/** Beyond this share of a round, the run admits no further update of a name that it has refused this often. */
+/** Once a round has used this share of its limits, an update that was refused this often is no longer admitted. */
 const FLOOD = { share: 3 / 4, refusals: 100 }
 
 /**

@@ -37,7 +37,6 @@ export function lostBranchOf({ branches }: Scope): Branch | undefined {
   return branches.find(({ hasLost }) => hasLost)
 }
 
-/** The scopes of one execution. */
 export class Scopes {
   /** The number of calls of `nonCancellable` that have not ended. */
   shieldedCalls = 0
@@ -82,7 +81,6 @@ export class Scopes {
     return winner.outcome
   }
 
-  /** Notes that a step has a compensation. */
   addCompensated(name: string, { enclosing }: Scope): void {
     for (const branch of enclosing) {
       branch.compensated.push({ name, isReported: false })

@@ -78,10 +78,7 @@ export class StepCauses {
     this.#history = hashOfValue(input)
   }
 
-  /**
-   * `reaction` holds the callbacks of the only `then` on the step's promise. It is undefined if there is no such only
-   * use.
-   */
+  /** `reaction` is the `soleReaction` of the step's promise. */
   onOutcome(outcome: DeliveredOutcome, reaction: Reaction | undefined): void {
     this.mayHistoryDiffer = true
     const ownReaction = outcome.error === undefined && outcome.cancelled === undefined ? reaction : undefined

@@ -1,20 +1,15 @@
-/**
- * The interface through which the parts of a workflow function's `ctx` ask for steps. `Execution` implements it. Steps
- * can be asked for only during a turn.
- */
 import type { TaskDefinition } from '../../../model/workflow/api/task.js'
 import type { StepSpec } from '../../../model/workflow/graphs/graph.js'
 import type { ClosedWait } from '../../../model/workflow/reducers/turn-actions.js'
 import type { Scopes } from './scopes.js'
 
-/** A step that the function has just asked for. */
 export interface AskedStep {
   readonly name: string
   readonly spec: StepSpec
   readonly promise: Promise<unknown>
 }
 
-/** The body and options of an inline step (`ctx.step`). `subject` says what the step is for, such as an invoice. */
+/** The body and options of an inline step. */
 export interface StepBody extends TaskDefinition {
   readonly subject?: string | undefined
 }

@@ -1,10 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { JournalTurn } from '../../../model/workflow/api/types.js'
 
-/**
- * The journal stores a list of marks with each turn, in its field `patches`. A turn that has drawn values has the mark
- * `#random:SEED:COUNT`. It cannot be confused with a name from `ctx.patched`, because those cannot contain "#".
- */
+/** A turn that has drawn values has the mark `#random:SEED:COUNT`. The name of a patch cannot contain "#". */
 const MARK_PREFIX = '#random:'
 
 type Marks = JournalTurn['patches']
