@@ -29,6 +29,7 @@ export class GatewayGuard {
    * Whether the app has an `authenticate` option. If so, the Authorization header is the app's and not a cluster login.
    */
   readonly #hasOwnLogins: boolean
+  /** Whether the process has a certificate, but was told to accept plain connections too. Without one, `tls` is null. */
   readonly #isInsecure: boolean
 
   constructor(
