@@ -49,6 +49,10 @@ export class Progress {
   needsSnapshot = false
   /** The leader's tick when this replica last answered. */
   lastActiveTick: number
+  /** Before this tick, the peer is told of each commit at once. See `Raft.announceCommitsTo`. */
+  announceUntilTick = 0
+  /** Whether the peer waits for a commit index that no append has carried yet. */
+  isCommitDue = false
 
   constructor(replica: ReplicaId, next: LogIndex, config: RaftConfig, tick: number) {
     this.replica = replica

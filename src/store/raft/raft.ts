@@ -391,6 +391,16 @@ export class Raft {
     state.heartbeatDue = true
   }
 
+  /** For some ticks, makes a leader tell a peer of each commit at once, with an empty append if it has no other. */
+  announceCommitsTo(peer: ReplicaId, { ticks }: { readonly ticks: number }): void {
+    const { state, clock, isQuiescent } = this.#core
+    const progress = state.role === 'leader' ? state.peers.get(peer) : undefined
+    if (progress === undefined) return
+    // The commit that the peer waits for may have happened already.
+    if (clock >= progress.announceUntilTick && !isQuiescent) this.announceCommit()
+    progress.announceUntilTick = clock + ticks
+  }
+
   /**
    * Whether this reply would only update the leader's record of a peer, because other replies have already formed the
    * quorum. It may then be handled late, and needs no `takeReady` afterwards.

@@ -24,6 +24,8 @@ export function sendAppends(core: RaftCore, leader: Leader): void {
         break
       }
     }
+    if (progress.isCommitDue && progress.state === 'replicate') sendEntries(core, progress, [])
+    progress.isCommitDue = false
   }
 }
 
@@ -48,6 +50,7 @@ function sendAppend(core: RaftCore, progress: Progress): void {
   let bytes = 0
   for (const entry of entries) bytes += entry.payload.length
   sendEntries(core, progress, entries)
+  progress.isCommitDue = false
   progress.onAppendSent((next - 1 + entries.length) as LogIndex, bytes)
 }
 
@@ -145,6 +148,10 @@ function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
   leader.uncommittedBytes -= core.log.payloadBytes({ from, to: index })
   assert(leader.uncommittedBytes >= 0, 'uncommitted byte count is negative', leader.uncommittedBytes)
   core.commitTo(index)
+  for (const progress of leader.peers.values()) {
+    progress.isCommitDue = core.clock < progress.announceUntilTick
+    leader.appendsDue ||= progress.isCommitDue
+  }
 }
 
 function matchOf(core: RaftCore, leader: Leader, replica: ReplicaId): LogIndex {

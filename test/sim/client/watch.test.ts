@@ -72,6 +72,32 @@ describe('a watcher', () => {
     expect((await watcher.take(2)).flat()).toEqual(['a1=2', '-a0'])
   })
 
+  it.each(['a quiet range', 'a range with a new leader'])(
+    'on a follower of %s waits for no heartbeat',
+    async (range) => {
+      const { cluster, db, watch, preferredNode, queueLengths } = await startCluster()
+      const follower = await preferredNode()
+      const [first, second] = cluster.nodes.map(({ id }) => id).filter((id) => id !== follower)
+      await cluster.run(() => db.cluster.transferLeader({ range: DATA, to: first! }))
+      const watcher = watch()
+      await watcher.next()
+      const delaysMs: number[] = []
+      // The puts fall on different moments between two heartbeats, which are 100 ms apart.
+      for (let round = 0; round < 10; round++) {
+        const seen = watcher.pull()
+        if (range !== 'a quiet range')
+          await cluster.run(() => db.cluster.transferLeader({ range: DATA, to: round % 2 ? first! : second! }))
+        await cluster.runFor(530)
+        expect(queueLengths('waiting watch requests')[follower - 1]).toBe(1)
+        await cluster.run(() => db.put('a', round))
+        const acknowledgedMs = cluster.nowMs
+        expect(formatChanges(await cluster.run(() => seen))).toEqual([`a=${round}`])
+        delaysMs.push(cluster.nowMs - acknowledgedMs)
+      }
+      expect(Math.max(...delaysMs)).toBeLessThan(10)
+    },
+  )
+
   it('supports linger and keysOnly', async () => {
     const { put, watch, currentCursor } = await startCluster()
     const from = await currentCursor()
@@ -364,6 +390,8 @@ describe('the cost of watchers', () => {
     const { cluster, put, watch, currentCursor } = await startCluster({ limits })
     const from = await currentCursor()
     await put(1, 'a')
+    // Once every replica has applied the put unwatched, only the disk has it.
+    await cluster.runFor(300)
     const watchers = Array.from({ length: 40 }, () => watch({ from }))
     const batches = await cluster.run(() => Promise.all(watchers.map(({ pull }) => pull().then(pull))))
     expect(batches.flatMap(formatChanges)).toEqual(watchers.map(() => 'a=1'))

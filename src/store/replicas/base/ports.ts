@@ -83,7 +83,8 @@ interface BetweenReplicas {
 
 /**
  * Tells the leader that a follower is serving, or waiting to serve, a read at `version`. The leader advances the Raft
- * log to that version, with an empty entry if necessary, and retains the MVCC history from that version on.
+ * log to that version, with an empty entry if necessary, and retains the MVCC history from that version on. For a few
+ * seconds it also tells that follower of each commit at once, instead of with the next heartbeat.
  */
 export interface AdvanceMessage extends BetweenReplicas {
   readonly type: 'advance'

@@ -156,10 +156,11 @@ export class PeerDispatcher {
     }
   }
 
-  #advance({ range, version }: AdvanceMessage): void {
+  #advance({ range, from, version }: AdvanceMessage): void {
     const replica = this.#deps.replicas.get(range)
     if (!replica?.isLeader) return
     replica.retention.readers.record(version)
+    replica.announceCommitsTo(from)
     this.#deps.advance(replica, version)
   }
 

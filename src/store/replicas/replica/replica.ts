@@ -247,6 +247,14 @@ export class Replica implements WalClient, Schedulable {
     this.#proposer.advanceTo(version)
   }
 
+  /** A watched follower asks again every `changesWaitMs`, so this outlasts one request that is lost. */
+  announceCommitsTo(follower: ReplicaId): void {
+    const { changesWaitMs, tickMs } = this.#host.limits
+    this.syncTicks()
+    this.raft.announceCommitsTo(follower, { ticks: (3 * changesWaitMs) / tickMs })
+    this.#host.markActive(this)
+  }
+
   // ---- effects of the Raft core ----
 
   /**

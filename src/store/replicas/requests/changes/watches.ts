@@ -1,5 +1,5 @@
 import { AdmissionQueue } from '../../../../common/base/admission-queue.js'
-import { NO_VERSION, type Version } from '../../../../common/base/ids.js'
+import { NO_VERSION, type ReplicaId, type Version } from '../../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, minVersion, nextVersion, versionMs } from '../../../../common/base/version.js'
 import { type HistoryDigest, OLD_LOCK, type StoredChange } from '../../../../common/protocol/changes.js'
 import { type ChangesRequest, clientOf, type ReplyError, type ReplySink } from '../../../../common/protocol/requests.js'
@@ -73,6 +73,8 @@ interface WatchedRange {
   clock: Version
   advancedAtMs: number
   requestedMs: number
+  /** The leader that was last asked to announce its commits, and when. */
+  subscription: { readonly leader: ReplicaId | null; readonly atMs: number }
 }
 
 /**
@@ -182,7 +184,18 @@ export class Watches {
       watched.recent.dropBelow(replica.machine.bookkeeping.gcThreshold)
       if (nowMs - watched.requestedMs > WATCHED_WAITS * changesWaitMs) this.#watched.delete(replica)
       else if (nowMs - watched.advancedAtMs >= changesIdleMs) this.#deps.advance(replica, nextVersion(replica.clock))
+      else this.#subscribeToCommits(replica, watched)
     }
+  }
+
+  /** Any `AdvanceMessage` subscribes a follower. One for a version that it has applied causes no entry. */
+  #subscribeToCommits(replica: Replica, watched: WatchedRange): void {
+    const { leader } = replica.raft
+    const nowMs = this.#deps.monotonicMs()
+    const isRecent = nowMs - watched.subscription.atMs < this.#deps.limits.changesWaitMs
+    if (replica.isLeader || (isRecent && watched.subscription.leader === leader)) return
+    watched.subscription = { leader, atMs: nowMs }
+    this.#deps.advance(replica, replica.clock)
   }
 
   /** Removes and returns the requests that wait at a replica. */
@@ -279,8 +292,10 @@ export class Watches {
       clock,
       advancedAtMs: nowMs,
       requestedMs: nowMs,
+      subscription: { leader: null, atMs: nowMs },
     }
     this.#watched.set(replica, watched)
+    this.#subscribeToCommits(replica, watched)
     for (const each of this.#watched.values()) this.#trim(each)
     return watched
   }
