@@ -6,6 +6,7 @@ import { type HostPort, isLoopback, parseAddress } from '../../common/process/ad
 import type { TlsAcceptor } from '../../common/security/acceptor.js'
 import { withTls } from '../../common/security/http.js'
 import { Access } from './access.js'
+import type { Account } from './admission/account.js'
 import { GatewayConnections } from './admission/connections.js'
 import type { Exchange } from './exchange.js'
 import { serveFetch } from './fetch-route.js'
@@ -89,6 +90,11 @@ export class HttpGateway {
 
   get sockets(): SocketUpgrades {
     return this.#service.upgrades
+  }
+
+  /** What the connections of all clients hold. */
+  get account(): Account<unknown> {
+    return this.#service.shared.admission.server
   }
 
   /** The DNS names and IP addresses in the certificate that the gateway presents, if it has TLS. */

@@ -137,6 +137,7 @@ const isLoad = withFields({
   utilization: isNumber,
   running: recordOf(isNumber),
   queued: recordOf(isNumber),
+  fullness: optional(isNumber),
   certificateNames: optional(isStrings),
   subprocessMb: optional(isNumber),
 })

@@ -15,15 +15,9 @@ const STAY_AWAKE_MS = 120_000
 const UNUSED_MS = 2_000
 /** The longest that a stopping host waits for its tasks. */
 export const GRACE_MS_MAX = 15 * 60_000
-const UTILIZATION_TARGET = 0.7
-/**
- * A host should have room for the sockets of another that fails, so these targets are half of what it can hold. An idle
- * socket takes up to 50 KiB, and the heartbeats of 10,000 can take most of a core (`npm run bench -- realtime`).
- */
-const SOCKETS_PER_MB = 10
-const SOCKETS_TARGET = { min: 100, max: 5_000 }
-/** The memory of a host without sockets. */
-const HOST_BASE_MB = 100
+export const UTILIZATION_TARGET = 0.7
+/** A host should have room for the pages of another that fails. */
+export const FULLNESS_TARGET = 0.5
 const OVERLOAD_MS = 10_000
 const SCALE_OUT_INTERVAL_MS = 5_000
 const SURPLUS_MS = 60_000
@@ -116,19 +110,9 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
   )
 }
 
-/** Whether a host has more load than the autoscaler wants it to have. */
-export function isOverloaded({ utilization, sockets = 0 }: HostLoad, memoryMb: number): boolean {
-  return utilization > UTILIZATION_TARGET || sockets >= socketsPerHost(memoryMb)
-}
-
-function socketsPerHost(memoryMb: number): number {
-  const forMemory = SOCKETS_PER_MB * (memoryMb - HOST_BASE_MB)
-  return Math.min(SOCKETS_TARGET.max, Math.max(SOCKETS_TARGET.min, forMemory))
-}
-
-function hostsForSockets({ loads, manifest }: Situation): number {
-  const count = [...loads.values()].reduce((sum, { sockets = 0 }) => sum + sockets, 0)
-  return Math.ceil(count / socketsPerHost(manifest.settings.memoryMb))
+function hostsForPages({ loads }: Situation): number {
+  const total = [...loads.values()].reduce((sum, { fullness = 0 }) => sum + fullness, 0)
+  return Math.ceil(total / FULLNESS_TARGET)
 }
 
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
@@ -153,7 +137,7 @@ export class Autoscaler {
     const needed = clamp(
       Math.max(
         ...forTasks,
-        hostsForSockets(situation),
+        hostsForPages(situation),
         pinned,
         staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
       ),

@@ -1,7 +1,7 @@
 import { isCertifiedForOthers } from '../deploy/reachability.js'
 import type { PlannedHost } from '../deploy/rows.js'
 import type { AppState } from './app-state.js'
-import { isOverloaded } from './demand.js'
+import { FULLNESS_TARGET, UTILIZATION_TARGET } from './demand.js'
 import type { Membership } from './membership.js'
 import { type RunnerViews, reportOn } from './plan.js'
 import type { RunnerPorts } from './ports.js'
@@ -11,9 +11,10 @@ import type { HostGateway } from './types.js'
 
 /** A runner is not ready once it has waited for the store for this long, which is more than an election takes. */
 const STORE_SILENCE_MS = 3_000
+const NEARLY_FULL = 0.75
 
 /** How well a host suits a new connection, best first. */
-const RANKS = ['local', 'usable', 'wrongCertificate'] as const
+const RANKS = ['local', 'usable', 'halfFull', 'nearlyFull', 'wrongCertificate'] as const
 type Rank = (typeof RANKS)[number]
 
 interface HttpRoutesDeps {
@@ -125,11 +126,17 @@ export class HttpRoutes {
     const runners = this.#deps.membership.runnersOf(app)
     const self = runners[0]!
     const views = this.#deps.runnerViews(app)
+    const isBusy = (host: PlannedHost) => (reportOn(host, views)?.load?.utilization ?? 0) > UTILIZATION_TARGET
+    // A connection may be a page or a request. A new host should get the pages, but not all requests of a busy app.
+    const isShortOfCpu = hosts.some(isBusy)
     return hosts.map((host) => {
       const load = reportOn(host, views)?.load
-      if (host.runner !== self.name)
-        return isCertifiedForOthers(load ?? {}, self, runners) ? 'wrongCertificate' : 'usable'
-      return load && isOverloaded(load, host.memoryMb) ? 'usable' : 'local'
+      const fullness = load?.fullness ?? 0
+      const isLocal = host.runner === self.name
+      if (!isLocal && isCertifiedForOthers(load ?? {}, self, runners)) return 'wrongCertificate'
+      if (fullness >= NEARLY_FULL) return 'nearlyFull'
+      if (fullness >= FULLNESS_TARGET) return isShortOfCpu ? 'usable' : 'halfFull'
+      return isLocal && !isBusy(host) ? 'local' : 'usable'
     })
   }
 

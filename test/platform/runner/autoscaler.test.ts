@@ -9,12 +9,12 @@ const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], setti
 
 /** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
 function scale(
-  loadAt: (second: number) => { queued?: number; cores?: number; sockets?: number },
+  loadAt: (second: number) => { queued?: number; cores?: number; fullness?: number },
 ): Record<number, number> {
   const autoscaler = new Autoscaler()
   const changes: Record<number, number> = {}
   for (let second = 0, count = 1; second < 300; second++) {
-    const { queued = 0, cores = 0, sockets = 0 } = loadAt(second)
+    const { queued = 0, cores = 0, fullness = 0 } = loadAt(second)
     const hosts = Array.from({ length: count }, (_, id) => ({ id, phase: 'ready', tasks: null }) as PlannedHost)
     const load = {
       name: '',
@@ -25,7 +25,7 @@ function scale(
       utilization: Math.min(1, cores / count),
     }
     const loads = new Map(
-      hosts.map(({ id }) => [id, { ...load, sockets: sockets / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
+      hosts.map(({ id }) => [id, { ...load, fullness: fullness / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
     )
     const plan = { ...EMPTY_PLAN, hosts }
     const next = autoscaler.update({
@@ -62,8 +62,8 @@ describe('the autoscaler', () => {
     expect(scale((second) => ({ cores: second < 200 ? 1.5 : 1 }))).toEqual({ 10: 2, 21: 3, 260: 2 })
   })
 
-  it('gives a host ten idle sockets for each MiB beyond its first 100', () => {
-    expect(scale((second) => ({ sockets: second < 20 ? 2_000 : 900 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
+  it('keeps its hosts at most half full of pages', () => {
+    expect(scale((second) => ({ fullness: second < 20 ? 1.25 : 0.6 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
   })
 
   it('ignores short peaks of utilization', () => {

@@ -136,18 +136,22 @@ describe('when a machine falls silent', () => {
 
 describe('a new connection', () => {
   it.each([
-    ['the host on its own machine', {}, 1],
-    ['all hosts in turn while that one is busy', { utilization: 0.9 }, 2],
-    ['all hosts in turn while that one has many sockets', { sockets: 100 }, 2],
-  ])('goes to %s', (_, load: Partial<HostLoad>, hosts) =>
+    ['the host on its own machine', { fullness: 0.4 }, ['own']],
+    ['all hosts in turn while that one is busy', { utilization: 0.9 }, ['own', 'other']],
+    ['another host once that one is half full', { fullness: 0.5 }, ['other']],
+    ['a half full host too, while a host is busy', { fullness: 0.5, utilization: 0.9 }, ['own', 'other']],
+    ['no host that is nearly full, although a host is busy', { fullness: 0.8, utilization: 0.9 }, ['other']],
+  ])('goes to %s', (_, load: Partial<HostLoad>, expected) =>
     withTwoMachines(async (platform, [machine]) => {
       const start = machine.start.bind(machine)
       machine.start = (launch, events) =>
         start(launch, { ...events, onLoad: (own) => events.onLoad({ ...own, ...load }) })
       await deploy(platform)
-      const chosen = new Set([(await gatewaysOf(machine))[0]!.address, (await gatewaysOf(machine))[0]!.address])
-      expect(chosen).toContain(`${APP}:${[...machine.children][0]!.launch.id}`)
-      expect(chosen.size).toBe(hosts)
+      const ownAddress = `${APP}:${[...machine.children][0]!.launch.id}`
+      const chosen = [(await gatewaysOf(machine))[0]!, (await gatewaysOf(machine))[0]!]
+      expect(new Set(chosen.map(({ address }) => (address === ownAddress ? 'own' : 'other')))).toEqual(
+        new Set(expected),
+      )
     }),
   )
 })

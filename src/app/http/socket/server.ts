@@ -8,10 +8,11 @@ import type { HttpHandlerOptions } from '../options.js'
 import { endpointTable } from './endpoints.js'
 import { FlushQueue } from './flush-queue.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
-import { MOVE_SPREAD_MS, type SessionDeps, SocketSession } from './session.js'
+import { type SessionDeps, SocketSession } from './session.js'
 
-/** At shutdown, moves are this far apart on average, so that a server with few sockets stops at once. */
-const MOVE_GAP_MS = 10
+/** At shutdown, moves are this far apart on average, which is about twice what a page costs its new host. */
+const MOVE_GAP_MS = 25
+const SPREAD_MS_MAX = 30_000
 /** At shutdown, a client has this long to move. There may be no other server to move to. */
 const DRAIN_MS = 2_000
 
@@ -71,7 +72,7 @@ export class SocketServer {
   async close(): Promise<void> {
     this.#isClosed = true
     const sessions = [...this.#sessions]
-    const spreadMs = Math.min(MOVE_SPREAD_MS, this.#graceMs / 2, MOVE_GAP_MS * sessions.length)
+    const spreadMs = Math.min(SPREAD_MS_MAX, this.#graceMs / 2, MOVE_GAP_MS * sessions.length)
     const withinMs = Math.min(DRAIN_MS, this.#graceMs / 2)
     for (const session of sessions) session.move({ inMs: this.#deps.random.next() * spreadMs, withinMs })
     for (const session of sessions) await session.closed

@@ -12,8 +12,13 @@ export interface HostLoad {
   readonly running: Readonly<Record<string, number>>
   /** By task id, the number of attempts that this host's workflow runs have waiting for a free worker. */
   readonly queued: Readonly<Record<string, number>>
-  /** Its open WebSockets, if it has a gateway. */
-  readonly sockets?: number
+  /**
+   * How much of its room for open pages the host has used, by the limit that is closest. At 1 it refuses watches or
+   * sockets, or runs out of memory. Hosts of 0.5.0 do not report it.
+   */
+  readonly fullness?: number
+  /** The long polls that wait on this host. A watched list or view has one for each server of its pages. */
+  readonly watchers?: number
   /** The DNS names and IP addresses in the certificate of its gateway, if that has TLS. */
   readonly certificateNames?: readonly string[]
   /** The measured memory of the subprocesses of its isolated tasks, in MiB. */

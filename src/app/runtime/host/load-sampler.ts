@@ -22,7 +22,7 @@ export class LoadSampler {
   }
 
   sample(isClosing: boolean): Omit<HostLoad, 'utilization'> {
-    const { name, ports, worker, dispatcher, load, requestsServed, router } = this.#owner
+    const { name, ports, worker, dispatcher, load, memory, requestsServed, router } = this.#owner
     const nowMs = ports.clock.monotonicMs()
     const activity = requestsServed + worker.jobsAccepted + this.#owner.indexService.requestsServed
     if (activity !== this.#activity || load.bytes + load.watchers > 0 || !worker.isIdle) this.#activeMs = nowMs
@@ -39,6 +39,8 @@ export class LoadSampler {
       running: Object.fromEntries(running),
       // More hosts would not shorten the queues of a paused app.
       queued: router.directory.pause.isPaused ? {} : dispatcher.queued,
+      fullness: Math.max(memory.feeds.fullness, load.watchers / ports.limits.watchersMax),
+      watchers: load.watchers,
       ...(awaitedIndex !== undefined && { awaitedIndex }),
       isDraining: isClosing && this.hasHandedOver(),
     }

@@ -103,9 +103,7 @@ export class Router {
     const { type, id } = request
     const placement = this.#placementOf(type)
     const shard = shardNumber(id, placement?.shards ?? 1)
-    // Reading an index needs no shard, so any host of the type can serve that itself.
-    const isLocal = request.op === 'index' && this.#local?.definitions.has(type)
-    const host = isLocal ? this.#local : this.hostOf(type, shard)
+    const host = this.#hostFor(request, shard)
     if (host === null) void this.#onNoHost(type, shard).then(respond)
     else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {
@@ -116,6 +114,14 @@ export class Router {
       })
     }
     return host !== null
+  }
+
+  /** Indexes need no shard. Any host reads a page itself, and lists are spread over all hosts, however few the shards. */
+  #hostFor(request: HostRequest, shard: number): HostLink | LocalHost | null {
+    const { type, id } = request
+    if (request.op === 'index' && this.#local?.definitions.has(type)) return this.#local
+    if (request.op === 'watch' && request.isList) return this.ranking(type, shard, id).find(isReachable) ?? null
+    return this.hostOf(type, shard)
   }
 
   /** Serves or forwards a request from another process, which knows that the shard needs at least `schemaVersion`. */
@@ -134,13 +140,12 @@ export class Router {
   hostOf(type: string, shard: number): HostLink | LocalHost | null {
     const hosts = this.#placementOf(type)?.hosts
     if (hosts === undefined) return null
-    hosts[shard] ??=
-      this.ranking(type, shard).find((host) => !(host instanceof HostLink) || host.state !== 'down') ?? null
+    hosts[shard] ??= this.ranking(type, shard).find(isReachable) ?? null
     return hosts[shard]
   }
 
-  /** Returns the live hosts that can serve a shard, best first, including unreachable ones. */
-  ranking(type: string, shard: number): (HostLink | LocalHost)[] {
+  /** Returns the live hosts that can serve a shard, best first, including unreachable ones. `key` decides their order. */
+  ranking(type: string, shard: number, key = String(shard)): (HostLink | LocalHost)[] {
     const minVersion = this.minVersionOf(type, shard)
     const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
       return this.directory.hosts
@@ -150,7 +155,7 @@ export class Router {
     const local = this.#local
     if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= minVersion)
       hosts.push([local.name, local])
-    const weight = (name: string) => hash(`${name}/${type}/${shard}`)
+    const weight = (name: string) => hash(`${name}/${type}/${key}`)
     // Draining hosts come last. Within a tier the highest weight wins, and names break ties.
     const tier = (host: HostLink | LocalHost) => Number(host instanceof HostLink ? host.isDraining : this.#isDraining)
     hosts.sort(([a, hostA], [b, hostB]) => tier(hostA) - tier(hostB) || weight(b) - weight(a) || (a < b ? -1 : 1))
@@ -299,4 +304,8 @@ export class Router {
     const what = schemaVersion > 1 ? `${type} with version ${schemaVersion} or higher` : type
     return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${hint}${advice}`)
   }
+}
+
+function isReachable(host: HostLink | LocalHost): boolean {
+  return !(host instanceof HostLink) || host.state !== 'down'
 }

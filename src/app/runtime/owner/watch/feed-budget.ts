@@ -8,6 +8,7 @@ import type { ViewCursor } from '../../base/messages.js'
 /** A feed that exists is dropped only well beyond a limit, because it would otherwise be created again at once. */
 const OVERDRAFT_FACTOR = 1.25
 const HOST: Payer = { name: 'host', share: 1 }
+const VISITORS: Payer = { name: 'visitors', share: 3 / 4 }
 
 /** Somebody whose feeds may take a part of `hostBytesMax`. */
 export interface Payer {
@@ -20,7 +21,7 @@ export function payersOf([caller, , , visitor]: ViewCursor): Payer[] {
   if (visitor === null) return [HOST]
   const [network] = visitor
   const client = caller === null ? `anonymous ${network}` : `caller ${caller}`
-  const payers = [HOST, { name: 'visitors', share: 3 / 4 }, { name: client, share: 1 / 8 }]
+  const payers = [HOST, VISITORS, { name: client, share: 1 / 8 }]
   return network === '' ? payers : [...payers, { name: `network ${network}`, share: 1 / 3 }]
 }
 
@@ -34,6 +35,11 @@ export class FeedBudget {
 
   constructor(limits: AppLimits) {
     this.#limits = limits
+  }
+
+  /** The used part of the budget that all clients share. */
+  get fullness(): number {
+    return Math.max(this.#scaledBytesOf(HOST), this.#scaledBytesOf(VISITORS)) / this.#limits.hostBytesMax
   }
 
   /** Each sweep counts all feeds again, so the feeds of a lost shard need no refund. */
@@ -55,8 +61,10 @@ export class FeedBudget {
   }
 
   #exceeds(payers: readonly Payer[], factor: number): boolean {
-    return payers.some(({ name, share }) =>
-      this.#limits.exceeds('hostBytesMax', (this.#bytes.get(name) ?? 0) / (share * factor)),
-    )
+    return payers.some((payer) => this.#limits.exceeds('hostBytesMax', this.#scaledBytesOf(payer) / factor))
+  }
+
+  #scaledBytesOf({ name, share }: Payer): number {
+    return (this.#bytes.get(name) ?? 0) / share
   }
 }

@@ -31,6 +31,8 @@ interface Entry {
 
 /** The feeds of an entity's durable or live views. It lets watchers share them, and bounds their number and memory. */
 export class FeedTable {
+  /** Changes whenever a feed is dropped. */
+  drops = 0
   readonly #shard: FeedServices
   readonly #views: ReadonlyMap<string, ViewDefinition>
   readonly #entries = new Map<string, Entry>()
@@ -94,6 +96,7 @@ export class FeedTable {
   }
 
   clear(): void {
+    this.drops++
     this.#entries.clear()
     this.#anonymous = 0
   }
@@ -137,6 +140,7 @@ export class FeedTable {
   }
 
   #drop(key: string, { isAnonymous }: Entry): void {
+    this.drops++
     this.#entries.delete(key)
     this.#anonymous -= Number(isAnonymous)
   }

@@ -20,6 +20,7 @@ import {
 import { viewKeyOf } from '../../base/view-key.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'
+import { payersOf } from './feed-budget.js'
 import { type FeedServices, FeedTable } from './feed-table.js'
 import type { ViewFeed } from './view-feed.js'
 
@@ -43,6 +44,8 @@ interface Poll {
   readonly rules: PollRules
   readonly respond: Respond
   readonly startedMs: number
+  /** If the poll waits only for the next value of its feeds, the `FeedTable.drops` at which it has found them. */
+  idleAtDrops: number | null
 }
 
 /** Answers long polls from the feeds of one entity. A poll stands for many watchers, and gets one reply (decision 0127). */
@@ -67,7 +70,7 @@ export class ViewWatchers {
 
   poll(request: WatchRequest, rules: PollRules, respond: Respond): void {
     const startedMs = this.#entity.shard.host.ports.clock.monotonicMs()
-    const poll = { request, viewKey: viewKeyOf(request), rules, respond, startedMs }
+    const poll = { request, viewKey: viewKeyOf(request), rules, respond, startedMs, idleAtDrops: null }
     if (!this.#maybeRespond(poll)) this.#polls.push(poll)
   }
 
@@ -83,10 +86,12 @@ export class ViewWatchers {
     const polls = this.#polls
     this.#polls = []
     for (const poll of polls) {
-      // This also marks its feeds as used.
-      if (this.#maybeRespond(poll)) continue
-      if (nowMs - poll.startedMs < LONG_POLL_MS) this.#polls.push(poll)
-      else poll.respond({ type: 'views', updates: [] })
+      const hasExpired = nowMs - poll.startedMs >= LONG_POLL_MS
+      const isIdle = !hasExpired && poll.idleAtDrops === this.feeds.drops
+      // This also marks its feeds as used, which lasts as long as a poll.
+      if (!isIdle && this.#maybeRespond(poll)) continue
+      if (hasExpired) poll.respond({ type: 'views', updates: [] })
+      else this.#polls.push(poll)
     }
     this.feeds.sweep(nowMs, retained)
   }
@@ -95,6 +100,7 @@ export class ViewWatchers {
     const { request, viewKey, rules, respond } = poll
     const { cursors } = request
     const feeds: (ViewFeed | null)[] = []
+    const { drops } = this.feeds
     let isReady = true
     // Each new feed gets its value, and so its size, before the next one is admitted.
     for (const cursor of cursors) {
@@ -106,6 +112,7 @@ export class ViewWatchers {
       respond({ type: 'views', updates: this.#refusalsFor(cursors, feeds) })
       return true
     }
+    poll.idleAtDrops = isReady && !request.isLive ? drops : null
     if (!isReady) return false
     const updates = this.#updatesFor(poll, feeds)
     if (updates.length === 0) return false
@@ -148,15 +155,22 @@ export class ViewWatchers {
     )
   }
 
-  /** Explains why a watcher has got no feed: its CPU quota is used up, or the entity has no room for another feed. */
-  #refusal([caller, , , visitor]: ViewCursor): FeedEntry {
+  /** Explains why a watcher has got no feed: its CPU quota is used up, or there is no room for another feed. */
+  #refusal(cursor: ViewCursor): FeedEntry {
+    const [caller, , , visitor] = cursor
     const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor, 'watch'))
     if (throttled !== null) return { position: 0, outcome: encode(throttled) }
-    const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers, or their values are too large`
-    return failureEntry({
-      code: 'OVERLOADED',
-      message: `${problem}; let most watchers share a view that is not perCaller`,
-    })
+    return failureEntry({ code: 'OVERLOADED', message: this.#whyNoRoom(cursor) })
+  }
+
+  #whyNoRoom(cursor: ViewCursor): string {
+    const { key, shard } = this.#entity
+    const budget = shard.host.memory.feeds
+    if (budget.fullness > 1)
+      return 'the host has no room for more watched lists and views; add hosts, as with maxHosts in defineApp, or raise memoryMb'
+    if (!budget.hasRoom(payersOf(cursor)))
+      return "the lists and views that this caller or address watches have used up its share of the host's memory; watch fewer or smaller ones"
+    return `${entityName(key)} is watched with too many different views, arguments and callers; let most watchers share a view that is not perCaller`
   }
 }
 

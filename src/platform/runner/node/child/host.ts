@@ -20,6 +20,7 @@ import { compileEarly } from '../../../../common/process/compile-early.js'
 import { PlanFollower } from '../../../deploy/assignment.js'
 import { type FromChild, type HostRequest, WATCHDOG_FD } from '../protocol.js'
 import { enableDebugging } from './debugging.js'
+import { fullnessOf } from './fullness.js'
 import { HttpTraffic } from './http-traffic.js'
 import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
@@ -89,9 +90,9 @@ export async function runHost(
     previous = performance.eventLoopUtilization()
     const load = hostLoadOf(app)
     const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs, gateway?.sockets.idleMs ?? load.idleMs)
-    const sockets = gateway?.sockets.count ?? 0
+    const fullness = fullnessOf(load, gateway?.account, settings.memoryMb - process.memoryUsage.rss() / 2 ** 20)
     const certificateNames = gateway?.certificateNames
-    const measured = { idleMs, sockets, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 }
+    const measured = { idleMs, fullness, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 }
     send({ kind: 'load', load: { ...load, ...measured, ...(certificateNames && { certificateNames }) } })
   }
   report()

@@ -1,0 +1,22 @@
+import type { Account } from '../../../../app/http/admission/account.js'
+import type { HostLoad } from '../../../../app/runtime/base/load.js'
+
+/** The resident memory of a socket, of a watch on it, and of what a host keeps for a poll (`npm run bench -- pages`). */
+const KIB_OF = { connection: 48, watch: 16, watcher: 32 }
+
+/**
+ * Adds the limits of a host's gateway and memory to the fullness that its app reports (decision 0281).
+ *
+ * The room for pages is what they take, plus the memory that is still free. So a host is full when its memory runs out,
+ * whatever has used it, but an app that is large by itself is not given more hosts for a few pages.
+ */
+export function fullnessOf(
+  { fullness = 0, watchers = 0 }: Pick<HostLoad, 'fullness' | 'watchers'>,
+  gateway: Account<unknown> | undefined,
+  freeMb: number,
+): number {
+  const { connections = 0, watches = 0 } = gateway?.held ?? {}
+  const pagesMb = (connections * KIB_OF.connection + watches * KIB_OF.watch + watchers * KIB_OF.watcher) / 1_024
+  const ofMemory = pagesMb / (pagesMb + Math.max(1, freeMb))
+  return Math.max(fullness, ofMemory, gateway?.utilization('connections') ?? 0, gateway?.utilization('bytes') ?? 0)
+}
