@@ -40,7 +40,8 @@ export class Login {
   /** Calls `renew` periodically, until the returned function is called. */
   onRenewal(renew: () => void): () => void {
     const { clock, limits } = this.#deps
-    if (this.#renewals.size === 0) this.#stopTimer = every(clock, limits.reauthenticateMs, () => this.#renewAll())
+    if (this.#renewals.size === 0)
+      this.#stopTimer = every(clock, limits.reauthenticateMs, () => this.#renewAll(), { isBatched: true })
     this.#renewals.add(renew)
     return () => {
       this.#renewals.delete(renew)

@@ -2,7 +2,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { BoundedSpan } from '../../common/base/index-keys.js'
-import { minVersion } from '../../common/base/version.js'
+import { maxVersion, minVersion, versionMs } from '../../common/base/version.js'
 import { bytesOfChanges, type StoredChange } from '../../common/protocol/changes.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
@@ -11,15 +11,16 @@ import { decodeCursor } from './cursor.js'
 
 /** A range is asked this often for its changes. Each poll but the last is followed by a read that advances its clock. */
 const POLLS_PER_RANGE_MAX = 5
-const BATCH = { changesMax: 100, bytesMax: 64 * 1024, lingerMs: 0 }
+const BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
+/** A batch ends below its range's clock while a transaction has locks in the span, but normally not this far. */
+const LAG_MS_MAX = 200
 
-interface ChangedKeys {
-  /** They have no values, but `value` is null only for a deletion. */
+export interface SpanChanges {
   readonly changes: readonly StoredChange[]
-  /** Every change up to this version is in this batch or an earlier one. */
+  /** Every change up to this version is in this batch or an earlier one. A range that is ahead may add later ones. */
   readonly upTo: Version
-  /** Whether no range had passed `upTo` when it answered. Otherwise more changes may be waiting. */
-  readonly isCaughtUp: boolean
+  /** Whether many more changes may be waiting, because the batch is large or old. */
+  readonly hasBacklog: boolean
 }
 
 interface Interval {
@@ -35,17 +36,20 @@ interface UnreadPart extends BoundedSpan {
   readonly polls: number
 }
 
-/** Yields the keys that change after a version, which all ranges of the span must have reached. A batch may be empty. */
-export async function* watchKeysAfter(
+/** Yields the changes after a version, which all ranges of the span must have reached. A batch may be empty. */
+export async function* watchAfter(
   db: Holdfast,
   { start, end, after }: BoundedSpan & { readonly after: Version },
   call: CoreCallOptions,
-): AsyncGenerator<ChangedKeys> {
-  const request = { start, end, from: { after }, keysOnly: true, ...BATCH }
+): AsyncGenerator<SpanChanges> {
+  const request = { start, end, from: { after }, keysOnly: false, isOnDemand: true, ...BATCH } as const
   for await (const { changes, cursor } of HoldfastClient.coreOf(db)!.changes(request, call)) {
     const { frontier } = decodeCursor(cursor)
     const upTo = frontier.map((entry) => entry.after).reduce(minVersion)
-    yield { changes, upTo, isCaughtUp: frontier.every(({ history }) => history.version <= upTo) }
+    const newest = frontier.map(({ history }) => history.version).reduce(maxVersion)
+    const isLarge = bytesOfChanges(changes) > BATCH.bytesMax / 2
+    const isOld = versionMs(newest) - versionMs(upTo) > LAG_MS_MAX
+    yield { changes, upTo, hasBacklog: upTo < newest && (isLarge || isOld) }
   }
 }
 

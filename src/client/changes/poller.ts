@@ -72,6 +72,7 @@ export class ChangePoller {
       if (this.#failure !== null) throw this.#failure
       const nowMs = clock.monotonicMs()
       const fill = this.#merger.fill(this.#options)
+      if (fill !== 'empty' && this.#options.isOnDemand) return this.#merger.take(this.#options)
       const holdsChanges = fill === 'empty' && this.#merger.segments.some(({ bytes }) => bytes > 0)
       this.#startPolls({ isHeldBack: holdsChanges || this.#merger.awaitsReports })
       if (fill !== 'empty') dueMs ??= nowMs + this.#options.lingerMs

@@ -30,6 +30,8 @@ export interface FeedRequest extends BatchSize {
   readonly keysOnly: boolean
   /** How long a batch that is not full waits for more changes. */
   readonly lingerMs: number
+  /** Whether to poll only while the caller waits, so that a caller who pauses gets a current batch afterwards. */
+  readonly isOnDemand?: true
 }
 
 /** A ChangeBatch with stored keys and encoded values. */

@@ -34,7 +34,7 @@ import { toWireError } from './wire-error.js'
 
 const HEARTBEAT_MS = 2_000
 /** Moves are spread over this time, so that the clients of a server do not all reconnect at once. */
-export const MOVE_SPREAD_MS = 5_000
+const MOVE_SPREAD_MS = 5_000
 /** A client that has been asked to move has this long, unless the server is stopping. */
 const MOVE_MS = 10_000
 /** A client is moved this long before its authentication expires. */
@@ -98,7 +98,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve
     })
-    this.#cleanups.push(every(shared.clock, HEARTBEAT_MS, () => this.#onTick()))
+    this.#cleanups.push(every(shared.clock, HEARTBEAT_MS, () => this.#onTick(), { isBatched: true }))
     this.#greet().catch((error: unknown) => this.#refuse(error))
   }
 

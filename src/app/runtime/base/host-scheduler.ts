@@ -34,6 +34,7 @@ export type BackgroundSource =
   | 'messages'
   | 'batches'
   | 'index builds'
+  | 'lists'
   | 'replays'
   | 'maintenance'
 

@@ -52,12 +52,18 @@ export function coalesced<T = void>(job: () => Promise<T>): () => Promise<T> {
   }
 }
 
-/** Calls `action` every `intervalMs`, starting after the first interval. Returns a function that stops the timer. */
-export function every(clock: Clock, intervalMs: number, action: () => void): () => void {
+/**
+ * Calls `action` every `intervalMs`, starting after the first interval. Returns a function that stops the timer.
+ *
+ * With `isBatched`, a call may come up to a fortieth of the interval early, so that the timers of thousands of sockets
+ * wake the process together.
+ */
+export function every(clock: Clock, intervalMs: number, action: () => void, { isBatched = false } = {}): () => void {
+  const delayMs = () => intervalMs - (isBatched ? Math.floor(clock.monotonicMs() % (intervalMs / 40)) : 0)
   const tick = () => {
-    cancel = clock.setTimer(intervalMs, tick)
+    cancel = clock.setTimer(delayMs(), tick)
     action()
   }
-  let cancel = clock.setTimer(intervalMs, tick)
+  let cancel = clock.setTimer(delayMs(), tick)
   return () => cancel()
 }

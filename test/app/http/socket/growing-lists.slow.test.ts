@@ -9,6 +9,7 @@ import { LoadedRows } from '../../../../src/app/runtime/host/lists/loaded-rows.j
 import type { Client } from '../../../../src/browser/index.js'
 import { type ListExtent, PROTOCOL, TOKEN_PREFIX } from '../../../../src/browser/protocol.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
+import { FULLNESS_TARGET } from '../../../../src/platform/runner/demand.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { errorOf, scenario, upTo } from '../../runtime/entities/fixtures.js'
 import { SocketWorld } from './fixtures.js'
@@ -117,6 +118,8 @@ class Site extends SocketWorld {
       vi.spyOn(core, 'changesPage'),
     ] as const
     const [reads, scans, polls] = spies
+    // The long poll that is open has begun before the spies.
+    await this.sleep(1_500)
     await action()
     await this.sleep(3_000)
     const fetched = [...scans.mock.settledResults, ...polls.mock.settledResults].flatMap(
@@ -290,6 +293,18 @@ describe('a watched list', () => {
       expect(reader.seen).toEqual(['PERMISSION_DENIED', '9 8 7', '9 8 7 6 5 4', 'PERMISSION_DENIED', '9 8 7 6 5 4'])
     }))
 
+  it('does not shrink while the entries of its dropped index are deleted', () =>
+    withSite({ posts: 2 }, async (site) => {
+      const reader = site.reader()
+      await site.sleep(1_000)
+      // The deletions must come before the periodic check of the index at least once.
+      for (const round of upTo(4)) {
+        await site.fixture.app.index(Post, 'byRank').rebuild()
+        await site.sleep(8_000 + 500 * round)
+      }
+      expect(new Set(reader.seen.filter((each) => each !== 'UNAVAILABLE'))).toEqual(new Set(['2 1']))
+    }))
+
   it('is admitted for five columns of each of 150 users at one address', () =>
     withSite({ posts: 0, limit: 20 }, async (site) => {
       site.address = '192.0.2.1'
@@ -301,6 +316,44 @@ describe('a watched list', () => {
       }
       await site.sleep(2_000)
       expect(seen).toEqual(Array(750).fill('value'))
+    }))
+})
+
+describe('the lists of many pages', () => {
+  const limits = { hostBytesMax: 1024 * 1024 }
+
+  /** Opens pages with five lists each, and returns the errors of those that are refused. */
+  async function openPages(site: Site, count: number): Promise<Set<string>> {
+    const errors = new Set<string>()
+    for (const user of upTo(count)) {
+      const lists = site.clientOf(() => `user${user}`).lists('post')
+      for (const column of upTo(5))
+        lists.watch(['column', column], () => {}, { onError: ({ message }) => errors.add(message) })
+      await site.sleep(50)
+    }
+    await site.sleep(3_000)
+    return errors
+  }
+
+  const fullnessOf = ({ fixture }: Site) => fixture.hosts.map((host) => (host as SimHost).sampleLoad().fullness!)
+
+  it('make their host ask for another before it refuses one', () =>
+    withSite({ posts: 0, limits }, async (site) => {
+      expect(await openPages(site, 12)).toEqual(new Set())
+      expect(fullnessOf(site)[0]).toBeGreaterThan(FULLNESS_TARGET)
+    }))
+
+  it('are refused by a full host with the advice to add hosts', () =>
+    withSite({ posts: 0, limits }, async (site) => {
+      expect([...(await openPages(site, 25))]).toEqual([
+        expect.stringMatching(/no room for more watched lists.*maxHosts/),
+      ])
+    }))
+
+  it('use all hosts, although their type has fewer shards', () =>
+    withSite({ posts: 0, hosts: 4, limits }, async (site) => {
+      expect(await openPages(site, 45)).toEqual(new Set())
+      expect(Math.min(...fullnessOf(site))).toBeGreaterThan(0.3)
     }))
 })
 
@@ -352,7 +405,8 @@ describe('the cost of a list', () => {
         await site.postAndWait(1, { rank: null })
         await site.postAndWait(32, { board: 'other' })
       })
-      expect(cost).toEqual({ reads: 0, entries: 0 })
+      // The watch reaches up to the very next row.
+      expect(cost).toEqual({ reads: 0, entries: 2 })
       await reader.loadMore()
       expect(reader.value.rows.slice(-3, -1)).toMatchObject([{ id: '31' }, { text: 'the very next row' }])
     }),
@@ -374,13 +428,29 @@ describe('the cost of a list', () => {
       await reader.loadMore(18)
       const withMany = await site.costOf(() => site.post(2_002))
       expect(reader.value.rows).toHaveLength(1_002)
-      expect([withFew, withMany]).toEqual(Array(2).fill({ reads: 1, entries: 1 }))
+      expect([withFew, withMany]).toEqual(Array(2).fill({ reads: 0, entries: 1 }))
     }))
 
-  it('is one read of one entry for a post that 300 readers see, however far each has loaded', () =>
+  it('is a read of only the missing rows when a full page loses one', () =>
+    withSite({ posts: 60, limit: 50 }, async (site) => {
+      site.reader()
+      expect(await site.costOf(() => site.post(60, { rank: null }))).toEqual({ reads: 1, entries: 2 })
+    }))
+
+  it('is one entry for all changes of rows that have dropped off its end', () =>
+    withSite({}, async (site) => {
+      site.reader()
+      for (const id of [10, 11, 12, 13]) await site.postAndWait(id)
+      const cost = await site.costOf(async () => {
+        for (const n of upTo(5)) await site.postAndWait(8, { text: `edit ${n}` })
+      })
+      expect(cost).toEqual({ reads: 0, entries: 1 })
+    }))
+
+  it('is one entry for a post that 300 readers see, however far each has loaded', () =>
     withSite({ posts: 20 }, async (site) => {
       const readers = await Promise.all(upTo(300).map((n) => site.reader(`user${n}`).loadMore(n % 4)))
-      expect(await site.costOf(() => site.post(21))).toEqual({ reads: 1, entries: 1 })
+      expect(await site.costOf(() => site.post(21))).toEqual({ reads: 0, entries: 1 })
       const lengths = readers.map(({ value }) => value.rows[0]!.id === '21' && value.rows.length)
       expect(new Set(lengths)).toEqual(new Set([3, 7, 10, 13]))
     }))

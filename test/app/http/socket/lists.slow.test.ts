@@ -92,22 +92,22 @@ describe('a watched list', () => {
       }
     }))
 
-  it.each([1, 40])('costs one read and one small edit for a change with %i viewers', (count) =>
+  it.each([1, 40])('costs one new value and one small edit for a change with %i viewers', (count) =>
     withSite(async (site) => {
       await Promise.all(upTo(20).map((n) => site.open(`acme:${n}`)))
       const viewers = upTo(count).map((n) => site.watchEnding(`acme:user${n}`))
       await site.sleep(2_000)
-      const reads = vi.spyOn(ViewFeed.prototype, 'record').mockClear()
+      const values = vi.spyOn(ViewFeed.prototype, 'record').mockClear()
       const edits = vi.spyOn(EditWriter.prototype, 'between').mockClear()
       await site.bid('acme:7', 123)
       await site.sleep(15_000)
       expect(viewers.filter((seen) => seen.at(-1)?.includes('acme:7 123'))).toHaveLength(count)
-      expect(reads).toHaveBeenCalledTimes(1)
+      expect(values).toHaveBeenCalledTimes(1)
       expect(edits.mock.results[0]!.value.length).toBeLessThan(30)
     }, 2),
   )
 
-  it('is read five times a second while its rows keep changing', () =>
+  it('is updated five times a second while its rows keep changing', () =>
     withSite(async (site) => {
       await site.open('acme:1', 'lamp')
       const seen = site.watchEnding()
@@ -119,25 +119,51 @@ describe('a watched list', () => {
       expect(seen.length - 1).toBeLessThanOrEqual((site.nowMs - startMs) / 200 + 1)
     }))
 
+  it('shows the last of several quick changes in the next round', () =>
+    withSite(async (site) => {
+      await site.open('acme:1', 'lamp')
+      const seen = site.watchEnding()
+      await site.sleep(2_000)
+      for (const cents of upTo(8)) await site.bid('acme:1', cents)
+      await site.sleep(220)
+      expect(seen.at(-1)).toBe('lamp 8')
+    }))
+
+  it('waits for no round while other lists change', () =>
+    withSite(async (site) => {
+      await Promise.all(upTo(30).map((n) => site.open(`tenant${n}:1`, 'lamp')))
+      const pages = upTo(30).map((n) => site.watchEnding(`tenant${n}:ann`))
+      await site.sleep(3_000)
+      const shown = []
+      for (const n of upTo(30)) {
+        await site.bid(`tenant${n}:1`, 5, `tenant${n}:ann`)
+        await site.sleep(50)
+        shown.push(pages[n - 1]!.at(-1))
+      }
+      expect(shown).toEqual(Array(30).fill('lamp 5'))
+    }))
+
   it('stays prompt while another caller watches many lists that change', () =>
     withSite(async (site) => {
       const greedy = site.clientOf('evil:eve').lists('auction')
-      let updates = 0
-      for (const n of upTo(60)) greedy.watch(['search', `${n + 10}`], ({ rows }) => (updates += rows.length))
+      let updated = 0
+      for (const n of upTo(60))
+        greedy.watch(['search', `${n + 10}`], ({ rows }) => (updated += Number(rows.length === 2)))
       const seen = site.watchEnding()
       await site.sleep(2_000)
-      await site.open(
-        'evil:1',
-        upTo(60)
-          .map((n) => `${n + 10}`)
-          .join(' '),
-      )
+      const title = upTo(60)
+        .map((n) => n + 10)
+        .join(' ')
+      // A list takes its first change at once, and pays for it before the next.
+      await site.open('evil:1', title)
+      await site.sleep(50)
+      await site.open('evil:2', title)
       await site.open('acme:1', 'lamp')
-      await site.sleep(300)
+      await site.sleep(100)
       expect(seen.at(-1)).toBe('lamp 0')
-      expect(updates).toBeLessThanOrEqual(12)
+      expect(updated).toBeLessThanOrEqual(24)
       await site.sleep(3_000)
-      expect(updates).toBe(60)
+      expect(updated).toBe(60)
     }))
 
   it.each<[string, (site: Site) => Promise<unknown>]>([

@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { entity, workflow } from '../../../../src/app/index.js'
 import { type BackgroundSource, HostScheduler } from '../../../../src/app/runtime/base/host-scheduler.js'
 import { isFullVolume } from '../../../support/volume.js'
+import { take } from '../entities/fixtures.js'
 import { COUNTER, idsUpTo, LoadWorld } from './fixtures.js'
 
 const ITEMS = isFullVolume ? 6_000 : 600
@@ -76,6 +77,12 @@ it('refuses starts that come faster than they get their turn, and finishes the r
     expect(world.ran.items).toBe(accepted)
   }))
 
+const IndexedOrder = entity(
+  'order',
+  { ...COUNTER, indexes: { byCount: { on: ['count'] } } },
+  { createdBy: ['place'], commands: { place: (ctx) => ctx.emit('counted') } },
+)
+
 const SOURCES: Record<BackgroundSource, Batch> = {
   starts: BATCHES.runs,
   turns: BATCHES.runs,
@@ -94,15 +101,13 @@ const SOURCES: Record<BackgroundSource, Batch> = {
   },
   async 'index builds'({ host, app, modules }) {
     await app.entity(modules.Order, 'a').place()
-    const indexed = entity(
-      'order',
-      { ...COUNTER, indexes: { byCount: { on: ['count'] } } },
-      {
-        createdBy: ['place'],
-        commands: { place: (ctx) => ctx.emit('counted') },
-      },
-    )
-    await host.restart({ modules: [indexed] })
+    await host.restart({ modules: [IndexedOrder] })
+  },
+  async lists({ host, app }) {
+    await host.restart({ modules: [IndexedOrder] })
+    const list = { type: 'order', id: 'all', view: ['byCount', null, {}], isLive: false, isList: true } as const
+    await take(1, host.viewPoller.watch({ ...list, caller: null }))
+    await app.entity(IndexedOrder, 'a').place()
   },
 }
 

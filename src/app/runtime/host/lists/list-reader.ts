@@ -1,9 +1,10 @@
-import { changesBetween, watchKeysAfter } from '../../../../client/changes/after-version.js'
+import { changesBetween, type SpanChanges, watchAfter } from '../../../../client/changes/after-version.js'
 import { scanAtVersion } from '../../../../client/scans/at-version.js'
 import type { RowPage } from '../../../../client/tables/types.js'
 import type { Key, Version } from '../../../../common/base/ids.js'
 import { type AnyQuery, pageLimitOf } from '../../../../common/base/index-keys.js'
 import { maxVersion, minVersion } from '../../../../common/base/version.js'
+import { bytesOfChanges } from '../../../../common/protocol/changes.js'
 import type { AppPorts } from '../../base/ports.js'
 import { IndexCursors } from '../../storage/indexes/cursor.js'
 import { currentIndexVersion, expectReady, type StoredIndex, spanOf } from '../../storage/indexes/read.js'
@@ -28,42 +29,59 @@ interface Snapshot {
 }
 
 /**
- * What the reader does. It is `paused` after changes that it can skip, and `stale` if it needs a read. It leaves those two
+ * What the reader does. It is `paused` after each batch of changes, and `stale` if it needs a read. It leaves those two
  * only when it is told to, so a busy index costs no more than the turns that `RefreshQueue` allows.
  */
-type Phase = { readonly kind: 'reading' | 'paused' | 'stale' | 'closed' } | { readonly kind: 'watching'; stop(): void }
+type Phase = 'reading' | 'watching' | 'paused' | 'stale' | 'closed'
+
+interface ReaderOwner {
+  /** How far the list's watchers have loaded it. */
+  watched(): readonly Through[]
+  /** The reader has become paused or stale. */
+  requestTurn(): void
+  /** The watch has brought the rows to a later version. */
+  onPushed(): void
+}
 
 /**
  * Keeps a copy of the first rows of one query of one index, as far as any watcher has loaded them (decision 0195).
  *
- * The copy is always a snapshot of the store, so it has no gap, and shows a row that moves only once. A read takes it to
- * a later version: it applies the changes in between, and scans only for the rows that are then missing at the end.
+ * The copy is always a snapshot of the store, so it has no gap, and shows a row that moves only once. A watch of
+ * its keys takes it to later versions (decision 0280). If that is not enough, a read fetches the changes up to one version
+ * from every range, and scans only for the rows that are then missing at the end.
  */
 export class ListReader {
   readonly stored: StoredIndex
-  /** The size of the changes and rows that the last read has fetched. */
+  /** The size of the changes and rows that the last read or batch has fetched. */
   bytesRead = 0
   readonly #db: AppPorts['db']
+  readonly #scheduler: AppPorts['scheduler']
   readonly #shape: ListShape
   readonly #cursors: IndexCursors
-  readonly #onChange: () => void
+  readonly #owner: ReaderOwner
   /** A value keeps its identity while its rows stay the same, so a read costs nothing for the watchers who see no change. */
   readonly #values = new Map<Through, ListValue>()
   #snapshot: Snapshot
-  #phase: Phase = { kind: 'stale' }
+  #phase: Phase = 'stale'
+  /** Null unless the reader is watching or paused. */
+  #watch: { readonly batches: AsyncGenerator<SpanChanges>; readonly stop: AbortController } | null = null
 
-  /** `onChange` is called when the reader has become paused or stale. */
-  constructor({ db, limits }: AppPorts, stored: StoredIndex, query: AnyQuery, onChange: () => void) {
+  constructor({ db, limits, scheduler }: AppPorts, stored: StoredIndex, query: AnyQuery, owner: ReaderOwner) {
     this.stored = stored
     this.#db = db
+    this.#scheduler = scheduler
     this.#shape = { limit: pageLimitOf(query), span: spanOf(stored, query), reverse: query.reverse === true, limits }
     this.#cursors = new IndexCursors(stored, stored.index)
-    this.#onChange = onChange
+    this.#owner = owner
     this.#snapshot = { rows: new LoadedRows(this.#shape), validUpTo: null }
   }
 
   get isStale(): boolean {
-    return this.#phase.kind === 'stale'
+    return this.#phase === 'stale'
+  }
+
+  get rowCount(): number {
+    return this.#snapshot.rows.length
   }
 
   /** Whether `valueFor` can answer without another read. */
@@ -79,52 +97,71 @@ export class ListReader {
   }
 
   /**
-   * Brings the rows of these watchers up to date with every command that was acknowledged before. Calls must not
+   * Brings the rows up to date with every command that was acknowledged before. Calls must not
    * overlap, and a reader must not be used after one has failed.
    */
-  async read(watched: readonly Through[]): Promise<void> {
-    this.#enter({ kind: 'reading' })
+  async read(): Promise<void> {
+    this.#stopWatching('reading')
     this.bytesRead = 0
+    const through = this.#furthest()
     const current = await currentIndexVersion(this.#db, this.stored)
+    await this.#awaitScheduler()
     const at = maxVersion(current, this.#snapshot.validUpTo ?? current)
-    const [rows] = await Promise.all([
-      this.#readAt(at, this.#furthest(watched)),
-      expectReady(this.#db, this.stored, at),
-    ])
-    const unchangedRows = rows.countSharedWith(this.#snapshot.rows)
-    // A value also depends on the row after its last one, which decides whether it has a cursor.
-    for (const [through, value] of this.#values) if (value.rows.length >= unchangedRows) this.#values.delete(through)
-    this.#snapshot = { rows, validUpTo: at }
-    this.#watch()
+    const [rows] = await Promise.all([this.#readAt(at, through), expectReady(this.#db, this.stored, at)])
+    await this.#awaitScheduler()
+    this.#show({ rows, validUpTo: at })
+    this.#stopWatching('paused')
+    this.resume()
   }
 
-  /** Forgets the values and rows that none of these watchers sees. */
-  trim(watched: readonly Through[]): void {
-    const wanted = new Set(watched)
+  /** Forgets the values and rows that no watcher sees. */
+  trim(): void {
+    const wanted = new Set(this.#owner.watched())
     for (const through of this.#values.keys()) if (!wanted.has(through)) this.#values.delete(through)
-    if (this.#phase.kind !== 'watching') return
+    if (this.#phase !== 'watching') return
     const { rows, validUpTo } = this.#snapshot
-    const trimmed = rows.trimmedTo(this.#furthest(watched))
+    const trimmed = rows.trimmedTo(this.#furthest())
     if (trimmed === null || trimmed.length === rows.length) return
     this.#snapshot = { rows: trimmed, validUpTo }
-    this.#watch()
+    this.#stopWatching('paused')
+    this.resume()
   }
 
-  /** Continues to watch, if the reader is paused. */
+  /** Waits for the next batch of changes and applies it, if the reader is paused. */
   resume(): void {
-    if (this.#phase.kind === 'paused') this.#watch()
+    if (this.#phase !== 'paused') return
+    this.#phase = 'watching'
+    if (this.#isEmptySpan) return
+    this.#watch ??= this.#openWatch()
+    const { batches, stop } = this.#watch
+    this.#awaitChanges(batches, stop.signal).catch(() => {
+      // The next read shows whether the store and the index are available.
+      if (!stop.signal.aborted) this.invalidate()
+    })
   }
 
   /** Makes the next read start from nothing. A read that is in progress checks the store for itself. */
   invalidate(): void {
-    if (this.#phase.kind === 'reading' || this.#phase.kind === 'closed') return
+    if (this.#phase === 'reading' || this.#phase === 'closed') return
     this.#snapshot.validUpTo = null
-    this.#enter({ kind: 'stale' })
-    this.#onChange()
+    this.bytesRead = 0
+    this.#awaitTurn('stale')
   }
 
   close(): void {
-    this.#enter({ kind: 'closed' })
+    this.#stopWatching('closed')
+  }
+
+  /** Thousands of reads get their replies together when lists move to a new host. Watchers wait for them, as for calls. */
+  #awaitScheduler(): Promise<void> {
+    return new Promise((run) => this.#scheduler.call('lists', { run }))
+  }
+
+  #show(snapshot: Snapshot): void {
+    const unchangedRows = snapshot.rows.countSharedWith(this.#snapshot.rows)
+    // A value also depends on the row after its last one, which decides whether it has a cursor.
+    for (const [through, value] of this.#values) if (value.rows.length >= unchangedRows) this.#values.delete(through)
+    this.#snapshot = snapshot
   }
 
   #computeValue(through: Through): ListValue {
@@ -145,7 +182,7 @@ export class ListReader {
     const bytesMax = Math.max(CHANGES_BYTES_MIN, rows.bytes)
     const changes = await changesBetween(this.#db, rows.span, { after, upTo, bytesMax })
     if (changes === null) return new LoadedRows(this.#shape)
-    for (const { value } of changes) this.bytesRead += value?.length ?? 0
+    this.bytesRead += bytesOfChanges(changes)
     return rows.withChanges(changes)
   }
 
@@ -172,50 +209,67 @@ export class ListReader {
     }
   }
 
-  #watch(): void {
-    if (this.#phase.kind === 'closed') return
-    const controller = new AbortController()
-    const { signal } = controller
-    this.#enter({ kind: 'watching', stop: () => controller.abort() })
-    if (this.#isEmptySpan) return
-    this.#awaitChange(signal).catch(() => {
-      // The next read shows whether the store is available.
-      if (!signal.aborted) this.invalidate()
-    })
+  /** The watch starts at the version of the rows, so it misses nothing that has happened since they were read. */
+  #openWatch() {
+    const { rows, validUpTo } = this.#snapshot
+    const stop = new AbortController()
+    const call = { timeout: WATCH_TIMEOUT_MS, signal: stop.signal }
+    return { batches: watchAfter(this.#db, { ...rows.span, after: validUpTo! }, call), stop }
   }
 
-  /** The watch starts at the version of the rows, so it misses nothing that has happened since they were read. */
-  async #awaitChange(signal: AbortSignal): Promise<void> {
-    const snapshot = this.#snapshot
-    const { rows } = snapshot
-    const after = snapshot.validUpTo!
-    const batches = watchKeysAfter(this.#db, { ...rows.span, after }, { timeout: WATCH_TIMEOUT_MS, signal })
-    for await (const { changes, upTo, isCaughtUp } of batches) {
-      if (signal.aborted) return
-      const affecting = changes.filter((change) => rows.isAffectedBy(change))
-      const unchangedUpTo = affecting.map(({ version }) => (version - 1) as Version).reduce(minVersion, upTo)
-      snapshot.validUpTo = maxVersion(after, unchangedUpTo)
-      if (changes.length === 0) continue
-      // Skipping a backlog at one batch per turn would hold up the changes behind it. A read gets past it at once.
-      const canSkip = affecting.length === 0 && isCaughtUp
-      this.#enter({ kind: canSkip ? 'paused' : 'stale' })
-      return this.#onChange()
+  async #awaitChanges(batches: AsyncIterator<SpanChanges>, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const { done, value: batch } = await batches.next()
+      if (done || signal.aborted) return
+      if (batch.changes.length > 0) return this.#applyBatch(batch, signal)
+      this.#snapshot.validUpTo = batch.upTo
     }
   }
 
-  #enter(phase: Phase): void {
-    if (this.#phase.kind === 'closed') return
-    if (this.#phase.kind === 'watching') this.#phase.stop()
-    this.#phase = phase
+  async #applyBatch({ changes, upTo, hasBacklog }: SpanChanges, signal: AbortSignal): Promise<void> {
+    const snapshot = this.#snapshot
+    const affecting = changes.filter((change) => snapshot.rows.isAffectedBy(change))
+    this.bytesRead = bytesOfChanges(changes)
+    snapshot.validUpTo = affecting.map(({ version }) => (version - 1) as Version).reduce(minVersion, upTo)
+    // A range that lags may still bring the other half of a commit, such as the new place of a row that has moved.
+    const isAheadOfSomeRange = affecting.some(({ version }) => version > upTo)
+    // A backlog would take a turn for each batch, whereas a read gets past it at once.
+    if (isAheadOfSomeRange || hasBacklog) return this.#awaitTurn('stale')
+    // The next watch leaves out the rows that have dropped off the end of the list.
+    if (affecting.length === 0) return this.#awaitTurn('paused')
+    // An index that is dropped or becomes incomplete loses entries, which must not look like a list that shrinks.
+    if (affecting.some(({ value }) => value === null))
+      await expectReady(this.#db, this.stored, affecting.at(-1)!.version)
+    await this.#scheduler.backgroundTurn('lists', this.stored.type)
+    if (signal.aborted) return
+    const rows = snapshot.rows.withChanges(affecting).trimmedTo(this.#furthest())
+    if (rows === null) return this.#awaitTurn('stale')
+    this.#show({ rows, validUpTo: upTo })
+    this.#phase = 'paused'
+    // This comes first, because a turn is charged to a watcher whose poll has not been answered yet.
+    this.#owner.requestTurn()
+    this.#owner.onPushed()
+  }
+
+  #awaitTurn(phase: 'paused' | 'stale'): void {
+    this.#stopWatching(phase)
+    this.#owner.requestTurn()
+  }
+
+  #stopWatching(next: Exclude<Phase, 'watching'>): void {
+    this.#watch?.stop.abort()
+    void this.#watch?.batches.return(undefined)
+    this.#watch = null
+    if (this.#phase !== 'closed') this.#phase = next
   }
 
   get #isEmptySpan(): boolean {
     return this.#shape.span.start >= this.#shape.span.end
   }
 
-  #furthest(watched: readonly Through[]): Key | null {
+  #furthest(): Key | null {
     const { rows } = this.#snapshot
-    return watched.reduce<Key | null>((key, through) => rows.later(key, this.#validKeyOf(through)), null)
+    return this.#owner.watched().reduce<Key | null>((key, through) => rows.later(key, this.#validKeyOf(through)), null)
   }
 
   #keyOf(through: Through): Key | null {

@@ -108,13 +108,17 @@ export class ListService {
    * change when the index is replaced or becomes incomplete. Each index is tested once for all its lists.
    */
   readonly #checkIndexes = coalesced(async () => {
-    const results = new Map<string, Promise<boolean>>()
-    const checks = [...this.#lists.values()].map(async ({ list }) => {
-      const stored = list.index
-      if (stored === null) return
-      const key = `${stored.type} ${stored.index.id}`
-      if (!results.has(key)) results.set(key, this.#isReadable(stored))
-      if (!(await results.get(key))) list.invalidate()
+    const byIndex = new Map<string, WatchedList[]>()
+    for (const { list } of this.#lists.values()) {
+      if (list.index === null) continue
+      const key = `${list.index.type} ${list.index.index.id}`
+      const lists = byIndex.get(key) ?? []
+      lists.push(list)
+      byIndex.set(key, lists)
+    }
+    const checks = [...byIndex.values()].map(async (lists) => {
+      if (await this.#isReadable(lists[0]!.index!)) return
+      for (const list of lists) list.invalidate()
     })
     await Promise.all(checks)
   })

@@ -4,21 +4,24 @@ import type { WatchedList } from './watched-list.js'
 
 /** The length of a round, and the number of reads that the whole host may start in it. */
 const ROUND = { ms: 200, readsMax: 48 }
-/** A turn of a list costs one read, plus one for every 16 KiB that it fetches. */
+/** A turn of a list costs one more read for every 16 KiB that it fetches. */
 const BYTES_PER_READ = 16 * 1024
+/** A batch of changes costs a part of a read. Applying it takes time for each loaded row, so a long list pays more. */
+const BATCH_COST = { reads: 1 / 4, rowsPerRead: 1_000 }
 
 /**
- * Limits how often a host reads watched lists again after they have changed.
+ * Limits how often a host updates its watched lists. In one turn, a list is read, or may take its next batch of changes.
  *
- * Time is divided into *rounds*, each with a budget of reads. A read is charged to all payers of one watcher: the host,
- * and for a browser also all browsers together, its user and its network. Each payer may use its `share` of the budget.
- * A stale list is read as soon as any one of its watchers has budget left with all its payers. So a client that watches
- * many busy lists slows down only the lists that nobody else watches.
+ * Time is divided into rounds, each with a budget of reads, and at most one turn for each list. A turn is charged to all
+ * payers of one watcher, each of which may use its `share` of the budget. A list gets its turn as soon as any one of its
+ * watchers has budget left. So a client that watches many busy lists slows down only those that nobody else watches.
  */
 export class RefreshQueue {
   readonly #clock: Clock
-  /** The lists that wait for a read, in the order in which they became stale. */
+  /** The lists that wait for a turn, oldest first. */
   readonly #lists = new Set<WatchedList>()
+  /** The lists that have had their turn in this round. */
+  readonly #served = new Set<WatchedList>()
   /** The reads of each payer in this round. A large read leaves a debt for the next rounds. */
   readonly #used = new Map<string, { readonly reads: number; readonly share: number }>()
   #cancelTimer: (() => void) | null = null
@@ -31,6 +34,7 @@ export class RefreshQueue {
   add(list: WatchedList): void {
     this.#lists.add(list)
     if (this.#cancelTimer === null) this.#runRound()
+    else if (!this.#served.has(list)) this.#offerTurn(list)
   }
 
   delete(list: WatchedList): void {
@@ -46,13 +50,18 @@ export class RefreshQueue {
     this.#refill()
     const isIdle = this.#lists.size === 0 && this.#used.size === 0
     this.#cancelTimer = isIdle ? null : this.#clock.setTimer(ROUND.ms, () => this.#runRound())
-    for (const list of this.#lists) {
-      const payers = this.#findPayers(list)
-      if (payers === null) continue
-      this.#charge(payers, 1)
-      this.#lists.delete(list)
-      void list.takeTurn().then((bytes) => this.#charge(payers, Math.floor(bytes / BYTES_PER_READ)))
-    }
+    this.#served.clear()
+    for (const list of this.#lists) this.#offerTurn(list)
+  }
+
+  #offerTurn(list: WatchedList): void {
+    const payers = this.#findPayers(list)
+    if (payers === null) return
+    const rows = list.pushedRows
+    this.#charge(payers, rows === null ? 1 : Math.min(1, BATCH_COST.reads + rows / BATCH_COST.rowsPerRead))
+    this.#lists.delete(list)
+    this.#served.add(list)
+    void list.takeTurn().then((bytes) => this.#charge(payers, Math.floor(bytes / BYTES_PER_READ)))
   }
 
   #charge(payers: readonly Payer[], reads: number): void {

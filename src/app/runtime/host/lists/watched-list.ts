@@ -35,17 +35,17 @@ export function listNotReadyError(type: string): HoldfastError {
 /**
  * One query of an index, kept up to date for all who watch it, however far each of them has loaded it.
  *
- * One `ListReader` has the rows for all. After a change it calls `onChange`, and `RefreshQueue` decides when to call
+ * One `ListReader` has the rows for all. After a change it calls `requestTurn`, and `RefreshQueue` decides when to call
  * `takeTurn`.
  *
  * The watchers who have loaded equally far share a feed: a named series of values, which sends the difference from one
- * value to the next. The position of a value in a feed is the number of the read that has produced it.
+ * value to the next. The position of a value in a feed is the number of reads and pushes that have led to it.
  */
 export class WatchedList {
   readonly watchers: ViewWatchers
   readonly #host: FeedServices['host']
   readonly #request: Pick<WatchRequest, 'type' | 'view' | 'args'>
-  readonly #onChange: () => void
+  readonly #requestTurn: () => void
   /** Null before the first read, and after one that has failed. */
   #reader: ListReader | null = null
   /** The error of the last read. */
@@ -54,12 +54,15 @@ export class WatchedList {
   #reservation: { readonly payers: readonly Payer[]; readonly untilRead: number } | null = null
   #readsStarted = 0
   #readsFinished = 0
+  #position = 0
+  /** Whether any watcher has asked for more than the first page. Otherwise there is never a row to drop. */
+  #hasGrown = false
   #isClosed = false
 
-  constructor(services: FeedServices, { type, view, args }: WatchRequest, onChange: () => void) {
+  constructor(services: FeedServices, { type, view, args }: WatchRequest, requestTurn: () => void) {
     this.#host = services.host
     this.#request = { type, view, args: new Uint8Array(args) }
-    this.#onChange = onChange
+    this.#requestTurn = requestTurn
     // `ViewWatchers` was made for the views of an entity in an owned shard. A list comes from the store, so any host
     // may serve it. It gets a stand-in shard whose ownership is always confirmed, and a made-up entity key.
     const shard = { ...services, confirmOwnership: (action: () => void) => action() }
@@ -74,6 +77,7 @@ export class WatchedList {
 
   poll(request: WatchRequest, respond: Respond): void {
     const through = request.through ?? null
+    this.#hasGrown ||= through !== null
     // A new watcher must see all commands that finished before its poll, so its first value has to come from a read
     // that starts after now. This is the number of that read.
     const firstRead = this.#readsStarted + 1
@@ -86,12 +90,18 @@ export class WatchedList {
     this.watchers.poll({ ...request, args: encode([through]) }, rules, respond)
   }
 
-  /** Reacts to the change that has caused `onChange`. Resolves with the number of bytes that this has read. */
+  /** The number of rows that are kept up to date without a read, or null if the next turn is a read. */
+  get pushedRows(): number | null {
+    return this.#reader?.isStale === false ? this.#reader.rowCount : null
+  }
+
+  /** Reads the list, or lets it take its next batch of changes. Resolves with the number of bytes to charge. */
   async takeTurn(): Promise<number> {
+    const batchBytes = this.#reader?.bytesRead ?? 0
     this.#reader?.resume()
-    if (this.#reader?.isStale !== true) return 0
+    if (this.#reader?.isStale !== true) return batchBytes
     await this.#refresh()
-    return this.#reader?.bytesRead ?? 0
+    return batchBytes + (this.#reader?.bytesRead ?? 0)
   }
 
   invalidate(): void {
@@ -104,7 +114,7 @@ export class WatchedList {
     this.#host.memory.feeds.charge(reserved, this.#host.ports.limits.listBytesMax)
     // The sweep of the watchers needs a counter for the bytes that they keep. The total is not used here.
     this.watchers.sweep(nowMs, { bytes: 0 })
-    this.#reader?.trim(this.#watched())
+    if (this.#hasGrown) this.#reader?.trim()
   }
 
   close(): void {
@@ -125,9 +135,9 @@ export class WatchedList {
       if (this.#readsStarted === this.#readsFinished) void this.#refresh()
       return false
     }
-    if (feed.recordedPosition < this.#readsFinished) {
-      feed.record(this.#readsFinished, () => this.#outcomeFor(through))
-      feed.maybePublish(this.#readsFinished, new EditWriter())
+    if (feed.recordedPosition < this.#position) {
+      feed.record(this.#position, () => this.#outcomeFor(through))
+      feed.maybePublish(this.#position, new EditWriter())
     }
     return true
   }
@@ -144,8 +154,13 @@ export class WatchedList {
     }
     this.#readsFinished++
     this.#maybeRefund()
-    if (!this.#isClosed) this.watchers.respondToPolls()
+    this.#publish()
   })
+
+  #publish(): void {
+    this.#position++
+    if (!this.#isClosed) this.watchers.respondToPolls()
+  }
 
   async #readOnceReady(): Promise<void> {
     for (let attempt = 0; ; attempt++) {
@@ -169,8 +184,12 @@ export class WatchedList {
     const stored = await resolveIndex(router.directory, type, { name, signature })
     if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the list is no longer watched')
     if (stored.index.id !== this.index?.index.id) this.#dropReader()
-    this.#reader ??= new ListReader(ports, stored, query, this.#onChange)
-    await this.#reader.read(this.#watched())
+    this.#reader ??= new ListReader(ports, stored, query, {
+      watched: () => this.#watched(),
+      requestTurn: this.#requestTurn,
+      onPushed: () => this.#publish(),
+    })
+    await this.#reader.read()
   }
 
   #dropReader(): void {
