@@ -88,6 +88,7 @@ const tasks = {
       game: { about: 'pauses at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },
       realtime: { about: 'game rooms at 20 Hz and idle sockets, against Colyseus', program: 'bench/app/realtime.js' },
       views: { about: 'the cost of a change, with large states and many watchers', program: 'bench/app/views.js' },
+      pages: { about: 'open pages of a deployed app, through a scale-out and a deploy', program: 'bench/app/pages.js' },
       lists: { about: 'the cost of indexes, counts and 1,000 watched lists', program: 'bench/app/lists.js' },
       workflows: { about: 'functions, graphs and DBOS, and a million waiting runs', program: 'bench/app/workflows.js' },
       serverless: { about: 'cold starts, warm throughput and sleeping apps', program: 'bench/app/serverless.js' },

@@ -11,12 +11,14 @@ import { httpOptions, Note, PAGE_ROWS } from '../lib/apps/notes.js'
 import { forEachConcurrently } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { schedulerTotals } from '../lib/process-stats.js'
-import { printTable } from '../lib/report.js'
+import { median, printTable } from '../lib/report.js'
 
 const APP = 'notes'
 const NOTES_PER_USER = 5
 const FEED_AUTHORS = 50
 const IDLE_SECONDS = 5
+const CHANGES_PER_SECOND = 100
+const FEW_VIEWERS = 10
 
 interface Setup {
   readonly cluster: ProcessCluster
@@ -25,8 +27,8 @@ interface Setup {
   readonly calls: number
 }
 
-/** What was measured, and its cost: requests to the store, and the CPU milliseconds of this process and of all nodes. */
-type Row = [what: string, requests: string, hostMs: string, nodesMs: string]
+/** What was measured, its requests to the store, the CPU time of this process and of all nodes, and its duration. */
+type Row = [what: string, requests: string, hostMs: string, nodesMs: string, elapsedMs: string]
 
 /** A user who watches their own notes. */
 class Page {
@@ -81,7 +83,7 @@ await runCommand(
 
     const setup = { cluster, app, users, calls }
     const rows = [...(await measureIndex(setup)), ...(await measureWatchedLists(setup))]
-    printTable(['operation', 'requests to the store', 'CPU ms, host', 'CPU ms, nodes'], rows)
+    printTable(['operation', 'requests to the store', 'CPU ms, host', 'CPU ms, nodes', 'elapsed ms'], rows)
     return null
   },
 )
@@ -127,22 +129,53 @@ async function measureWatchedLists(setup: Setup): Promise<Row[]> {
     return Promise.all([pages[n % users]!.nextValue(), app.entity(Note, String(n % users)).rename(title)])
   }
   try {
-    const opened = await measure(setup, 'opening a socket and its list', users, () =>
-      forEachConcurrently(users, open, 32),
+    await forEachConcurrently(FEW_VIEWERS, open)
+    const others = users - FEW_VIEWERS
+    const unwatched = await measure(setup, `a command on a busy index, beside ${FEW_VIEWERS} lists`, 3 * others, () =>
+      forEachConcurrently(
+        3 * others,
+        (n) => app.entity(Note, String(FEW_VIEWERS + (n % others))).rename(`Busy ${n}`),
+        32,
+      ),
+    )
+    const opened = await measure(setup, 'opening a socket and its list', others, () =>
+      forEachConcurrently(others, (n) => open(FEW_VIEWERS + n), 32),
     )
     // New watches poll by themselves for a while, before they share their polls.
     await sleep(1_000 * IDLE_SECONDS)
     return [
+      unwatched,
       opened,
       await measure(setup, `a second of ${users} idle lists`, IDLE_SECONDS, () => sleep(1_000 * IDLE_SECONDS)),
       await measure(setup, 'a command and its change, in all lists at once', users, () =>
         forEachConcurrently(users, change, users),
       ),
+      await measureAtFixedRate(setup, change),
       await measureCalls(setup, 'the same, in one list at a time', Math.ceil(calls / 10), change),
     ]
   } finally {
     for (const page of pages) page.close()
   }
+}
+
+/** Changes each list once. The elapsed time is the median from a command to its page. */
+async function measureAtFixedRate(setup: Setup, change: (n: number) => Promise<unknown>): Promise<Row> {
+  const { users } = setup
+  const delaysMs: number[] = []
+  const timeChange = async (n: number) => {
+    await sleep((1_000 * n) / CHANGES_PER_SECOND)
+    const startMs = performance.now()
+    await change(n)
+    delaysMs.push(performance.now() - startMs)
+  }
+  const run = () => forEachConcurrently(users, timeChange, users)
+  const [what, requests, hostMs, nodesMs] = await measure(
+    setup,
+    `the same, ${CHANGES_PER_SECOND} times a second`,
+    users,
+    run,
+  )
+  return [what, requests, hostMs, nodesMs, median(delaysMs).toFixed(1)]
 }
 
 function expectCount(count: number, expected: number): void {
@@ -167,12 +200,14 @@ async function measure(
   const cpuMsOf = (pids: number[]) => schedulerTotals(pids).cpuUs / 1_000
   const requestsBefore = await countRequests(cluster)
   const before = { hostMs: cpuMsOf([process.pid]), nodesMs: cpuMsOf(nodePids) }
+  const startMs = performance.now()
   await run()
+  const elapsedMs = performance.now() - startMs
   const hostMs = cpuMsOf([process.pid]) - before.hostMs
   const nodesMs = cpuMsOf(nodePids) - before.nodesMs
   const requests = (await countRequests(cluster)) - requestsBefore
   const mean = (total: number) => (total / operations).toFixed(1)
-  const row: Row = [what, mean(requests), mean(hostMs), mean(nodesMs)]
+  const row: Row = [what, mean(requests), mean(hostMs), mean(nodesMs), mean(elapsedMs)]
   process.stderr.write(`${row.join(' | ')}\n`)
   return row
 }
