@@ -13,7 +13,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { realClock as clock } from '../../src/client/real-ports.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { bundleApp } from '../../src/platform/deploy/bundle.js'
-import { deploy } from '../../src/platform/deploy/operations.js'
+import { deploy, updateEnv } from '../../src/platform/deploy/operations.js'
 import { readAppStatus } from '../../src/platform/deploy/status.js'
 import type config from '../lib/apps/pages.js'
 import { forEachConcurrently } from '../lib/load.js'
@@ -22,7 +22,9 @@ import { printTable } from '../lib/report.js'
 
 const APP = 'pages'
 const STEP_PAGES = 1_000
-/** If this many pages are still opening, the next ones wait. */
+/** `maxHosts` allows a host for this many pages, as docs/reference/serverless.md advises. */
+const PAGES_PER_HOST = 1_000
+/** If this many pages are still opening or changing, the next ones wait. */
 const CONCURRENCY = 16
 const TIMEOUT_MS = 120_000
 const IDLE_SECONDS = 10
@@ -166,6 +168,8 @@ await runCommand(
     scope.defer('the client', () => db.close())
     const site = new Site(cluster, db, scope)
     for (let count = 0; count < runners; count++) await site.addRunner(scope)
+    const maxHosts = Math.max(2, Math.ceil(total / PAGES_PER_HOST))
+    await updateEnv({ db, clock, app: APP }, { MAX_HOSTS: { value: String(maxHosts) } })
     await site.deploy()
 
     const pages: Page[] = []
@@ -181,7 +185,7 @@ await runCommand(
       const count = Math.min(STEP_PAGES, total - pages.length)
       await site.measure(`up to ${pages.length + count} pages`, () => forEachConcurrently(count, openPage, CONCURRENCY))
     }
-    const changeAll = () => forEachConcurrently(total, (n) => pages[n]!.change(), 4 * CONCURRENCY)
+    const changeAll = () => forEachConcurrently(total, (n) => pages[n]!.change(), CONCURRENCY)
     await site.measure('a change on each page', changeAll)
     await site.measure('idle', () => sleep(1_000 * IDLE_SECONDS))
     await site.measure('a deploy', () => site.deploy())

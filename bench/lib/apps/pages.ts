@@ -18,6 +18,7 @@ export const Inbox = entity(
 )
 
 export default defineApp({
+  maxHosts: Number(process.env.MAX_HOSTS),
   // All pages share one address.
   clientLimits: { perAddress: false },
   authenticate: (request: Request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,

@@ -32,7 +32,7 @@ export function growingTimeout(attempt: number): { timeout: number } {
 }
 
 /** `CANCELLED` means that our own store client was closed. `CLOCK_SKEW` passes once the nodes' clocks agree again. */
-function isTransient(error: unknown): error is HoldfastError {
+export function isTransient(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError) || error.code === 'CANCELLED') return false
   return errorCatalogue[error.code].retry !== 'never' || error.code === 'CLOCK_SKEW'
 }

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { entity, expose } from '../../../../src/app/index.js'
 import type { Client } from '../../../../src/browser/index.js'
-import { scenario } from '../../runtime/entities/fixtures.js'
-import { SocketWorld } from './fixtures.js'
+import { scenario, upTo } from '../../runtime/entities/fixtures.js'
+import { SocketWorld, withSockets } from './fixtures.js'
 
 function counterWith(label: string) {
   return entity(
@@ -34,3 +34,19 @@ it.each([
     await world.close()
   })
 })
+
+it('a stopping server moves about 40 pages a second', () =>
+  withSockets({}, async (world) => {
+    for (const _ of upTo(120))
+      world
+        .connect()
+        .entity('board', 'a')
+        .watch('items', () => {})
+    await world.sleep(500)
+    const deployed = world.deploy()
+    await world.sleep(1_000)
+    const moved = world.sockets.length - 120
+    await deployed
+    expect(moved).toBeGreaterThan(20)
+    expect(moved).toBeLessThan(60)
+  }))

@@ -9,6 +9,7 @@ import { LoadedRows } from '../../../../src/app/runtime/host/lists/loaded-rows.j
 import type { Client } from '../../../../src/browser/index.js'
 import { type ListExtent, PROTOCOL, TOKEN_PREFIX } from '../../../../src/browser/protocol.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
+import { HoldfastError } from '../../../../src/common/base/errors.js'
 import { FULLNESS_TARGET } from '../../../../src/platform/runner/demand.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { errorOf, scenario, upTo } from '../../runtime/entities/fixtures.js'
@@ -106,6 +107,27 @@ class Site extends SocketWorld {
     const { id } = await app.index(Post, 'byRank').status()
     for (const rank of ranks)
       await cluster.db.cluster.split(indexKeys.entry({ app: 'test', type: 'post' }, id, 'main', rank))
+  }
+
+  async splitBefore(board: string): Promise<void> {
+    const { app, cluster } = this.fixture
+    const { id } = await app.index(Post, 'byRank').status()
+    await cluster.db.cluster.split(indexKeys.entry({ app: 'test', type: 'post' }, id, board))
+  }
+
+  /** Fails the host's scans and polls that start at certain keys, until the returned function is called. */
+  failReadsOf(isDown: (key: string) => boolean): () => void {
+    const core = HoldfastClient.coreOf((this.fixture.hosts[0] as SimHost).db)!
+    const spies = (['scanPage', 'changesPage'] as const).map((method) => {
+      const read = core[method].bind(core)
+      const fail = () => Promise.reject(new HoldfastError('UNAVAILABLE', 'the range is down'))
+      const readOrFail = (body: { start: string }, call: object) =>
+        isDown(body.start) ? fail() : read(body as never, call)
+      return vi.spyOn(core, method).mockImplementation(readOrFail as never)
+    })
+    return () => {
+      for (const spy of spies) spy.mockRestore()
+    }
   }
 
   /** Counts the reads of lists, and the entries of the index that the host fetches with their values. */
@@ -303,6 +325,23 @@ describe('a watched list', () => {
         await site.sleep(8_000 + 500 * round)
       }
       expect(new Set(reader.seen.filter((each) => each !== 'UNAVAILABLE'))).toEqual(new Set(['2 1']))
+    }))
+
+  it('goes on while another range of its index is unavailable', () =>
+    withSite({ posts: 2 }, async (site) => {
+      await site.splitBefore('m')
+      const reader = site.reader()
+      const errors = new Set<string>()
+      const columns = site.clientOf(() => 'ann').lists('post')
+      // This many watches share their polls. They lie in the first range, with the rows that say that the index is ready.
+      for (const column of upTo(10))
+        columns.watch(['column', column], () => {}, { onError: ({ code }) => errors.add(code) })
+      await site.sleep(3_000)
+      const restore = site.failReadsOf((key) => key.includes('index') && !key.includes('main'))
+      await site.sleep(15_000)
+      await site.postAndWait(1, { text: 'edited' })
+      restore()
+      expect([[...errors], reader.seen]).toEqual([['UNAVAILABLE'], ['2 1', '2 1']])
     }))
 
   it('is admitted for five columns of each of 150 users at one address', () =>

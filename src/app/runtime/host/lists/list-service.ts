@@ -1,9 +1,11 @@
+import { latestVersionOf } from '../../../../client/scans/at-version.js'
+import { indexKeys } from '../../../model/entity/indexes/rows.js'
 import { overloaded, type Respond, requestBytes, unavailable, type WatchRequest } from '../../base/messages.js'
-import { coalesced } from '../../base/timing.js'
+import { coalesced, isTransient } from '../../base/timing.js'
 import { viewKeyOf } from '../../base/view-key.js'
 import type { HostServices } from '../../owner/services.js'
 import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
-import { currentIndexVersion, expectReady, type StoredIndex } from '../../storage/indexes/read.js'
+import { expectReady, type StoredIndex } from '../../storage/indexes/read.js'
 import { RefreshQueue } from './refresh-queue.js'
 import { WatchedList } from './watched-list.js'
 
@@ -117,20 +119,20 @@ export class ListService {
       byIndex.set(key, lists)
     }
     const checks = [...byIndex.values()].map(async (lists) => {
-      if (await this.#isReadable(lists[0]!.index!)) return
+      if (await this.#mayBeReadable(lists[0]!.index!)) return
       for (const list of lists) list.invalidate()
     })
     await Promise.all(checks)
   })
 
-  async #isReadable(stored: StoredIndex): Promise<boolean> {
+  async #mayBeReadable(stored: StoredIndex): Promise<boolean> {
     const { db } = this.#host.ports
     try {
-      await expectReady(db, stored, await currentIndexVersion(db, stored))
+      await expectReady(db, stored, await latestVersionOf(db, { prefix: indexKeys.readiness(stored, stored.index.id) }))
       return true
-    } catch {
-      // Each list finds the cause in its own read, and reports it.
-      return false
+    } catch (error) {
+      // A slow store must not get a read of every list on top. Each watch notices if its own range is unavailable.
+      return isTransient(error)
     }
   }
 }

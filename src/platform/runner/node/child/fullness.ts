@@ -2,7 +2,7 @@ import type { Account } from '../../../../app/http/admission/account.js'
 import type { HostLoad } from '../../../../app/runtime/base/load.js'
 
 /** The resident memory of a socket, of a watch on it, and of what a host keeps for a poll (`npm run bench -- pages`). */
-const KIB_OF = { connection: 48, watch: 16, watcher: 32 }
+const KIB_OF = { connection: 56, watch: 20, watcher: 40 }
 
 /**
  * Adds the limits of a host's gateway and memory to the fullness that its app reports (decision 0281).
