@@ -9,6 +9,7 @@ interface Arrival {
   readonly address: string | null
   /** Known on a socket. An HTTP request is authenticated only after its wait. */
   readonly caller?: string | null | undefined
+  /** Set for the handshake of a socket, and for the watches that a page brings from its previous one. */
   readonly isHandshake?: boolean
 }
 

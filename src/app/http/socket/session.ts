@@ -261,7 +261,8 @@ export class SocketSession implements SocketEvents, RequestHost {
     const { message, access, signal } = request
     try {
       if (endpoint.isChange) await this.#order.awaitTurn(message)
-      await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller })
+      const isHandshake = message.hasValue === true && endpoint.op.startsWith('watch')
+      await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller, isHandshake })
       signal.throwIfAborted()
       await access.admit()
       // The request's own memory is counted by now.

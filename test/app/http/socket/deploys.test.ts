@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { entity, expose } from '../../../../src/app/index.js'
+import { HostScheduler } from '../../../../src/app/runtime/base/host-scheduler.js'
 import type { Client } from '../../../../src/browser/index.js'
 import { scenario, upTo } from '../../runtime/entities/fixtures.js'
 import { SocketWorld, withSockets } from './fixtures.js'
@@ -49,4 +50,24 @@ it('a stopping server moves about 40 pages a second', () =>
     await deployed
     expect(moved).toBeGreaterThan(20)
     expect(moved).toBeLessThan(60)
+  }))
+
+it('an overloaded server refuses the watch of a new page, but not that of a page which moves to it', () =>
+  withSockets({}, async (world) => {
+    const watch = () => {
+      const seen: string[] = []
+      const board = world.connect().entity('board', 'a')
+      board.watch('items', () => seen.push('value'), { onError: ({ code }) => seen.push(code) })
+      return seen
+    }
+    const moving = watch()
+    await world.sleep(500)
+    const shedding = vi
+      .spyOn(HostScheduler.prototype, 'request')
+      .mockImplementation((_, work) => (work.refuse ?? work.run)())
+    onTestFinished(() => shedding.mockRestore())
+    await world.deploy()
+    const arriving = watch()
+    await world.sleep(500)
+    expect({ moving, arriving }).toEqual({ moving: ['value', 'value'], arriving: ['OVERLOADED'] })
   }))
