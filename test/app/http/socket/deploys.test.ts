@@ -1,8 +1,9 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { entity, expose } from '../../../../src/app/index.js'
+import { HostScheduler } from '../../../../src/app/runtime/base/host-scheduler.js'
 import type { Client } from '../../../../src/browser/index.js'
-import { scenario } from '../../runtime/entities/fixtures.js'
-import { SocketWorld } from './fixtures.js'
+import { scenario, upTo } from '../../runtime/entities/fixtures.js'
+import { SocketWorld, withSockets } from './fixtures.js'
 
 function counterWith(label: string) {
   return entity(
@@ -34,3 +35,39 @@ it.each([
     await world.close()
   })
 })
+
+it('a stopping server moves about 40 pages a second', () =>
+  withSockets({}, async (world) => {
+    for (const _ of upTo(120))
+      world
+        .connect()
+        .entity('board', 'a')
+        .watch('items', () => {})
+    await world.sleep(500)
+    const deployed = world.deploy()
+    await world.sleep(1_000)
+    const moved = world.sockets.length - 120
+    await deployed
+    expect(moved).toBeGreaterThan(20)
+    expect(moved).toBeLessThan(60)
+  }))
+
+it('an overloaded server refuses the watch of a new page, but not that of a page which moves to it', () =>
+  withSockets({}, async (world) => {
+    const watch = () => {
+      const seen: string[] = []
+      const board = world.connect().entity('board', 'a')
+      board.watch('items', () => seen.push('value'), { onError: ({ code }) => seen.push(code) })
+      return seen
+    }
+    const moving = watch()
+    await world.sleep(500)
+    const shedding = vi
+      .spyOn(HostScheduler.prototype, 'request')
+      .mockImplementation((_, work) => (work.refuse ?? work.run)())
+    onTestFinished(() => shedding.mockRestore())
+    await world.deploy()
+    const arriving = watch()
+    await world.sleep(500)
+    expect({ moving, arriving }).toEqual({ moving: ['value', 'value'], arriving: ['OVERLOADED'] })
+  }))
