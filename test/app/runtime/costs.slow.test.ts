@@ -11,7 +11,6 @@ import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { root } from '../../conventions/project.js'
-import { expensive } from '../../support/cases.js'
 
 /** Only the network takes time, so the duration of a call shows how many round trips it makes in sequence. */
 const ROUND_TRIP_MS = 40
@@ -86,7 +85,7 @@ const CALLS: [name: string, before: Action[], call: Action][] = [
   ['A run of three steps, until its result', [run], run],
 ]
 
-expensive(it).each(CALLS)('the performance page has the cost of: %s', async (name, before, call) => {
+it.each(CALLS)('the performance page has the cost of: %s', async (name, before, call) => {
   const { roundTrips, rows, bytes } = await costOf(call, before)
   const row = `| ${name} | ${roundTrips} | ${rows} | ${bytes} |`
   const lines = readFileSync(join(root, 'docs/reference/performance.md'), 'utf8').split('\n')

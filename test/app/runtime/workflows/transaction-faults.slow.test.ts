@@ -8,7 +8,6 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 import { intentRows, reverse, transfer, transferred } from './transaction-fixtures.js'
@@ -84,7 +83,7 @@ async function loseCommitReply(cluster: Scenario['cluster'], worker: SimulatedHo
   worker[fault]()
 }
 
-expensive(describe).each([
+describe.each([
   ['crash', 'before the commit', { status: 'failed' }],
   ['crash', 'after the commit', { status: 'completed', value: 1 }],
   ['pause', 'before the commit', { status: 'failed' }],
@@ -109,17 +108,15 @@ expensive(describe).each([
     }, options),
   )
 
-  expensive(it).each([false, true])(
-    'is undone exactly if it has committed, without a worker (owner crashes: %s)',
-    (crashes) =>
-      check(async (interruption) => {
-        const { run, owner, outcomes } = interruption
-        await run.cancel()
-        if (crashes) await owner.restart()
-        expect(await errorOf(run.result({ timeout: '2m' }))).toMatch(/^CANCELLED/)
-        expect(await countAfterResume(interruption)).toBe(0)
-        expect(outcomes).toEqual([outcome])
-        expect((await run.graph()).status).toBe('cancelled')
-      }),
+  it.each([false, true])('is undone exactly if it has committed, without a worker (owner crashes: %s)', (crashes) =>
+    check(async (interruption) => {
+      const { run, owner, outcomes } = interruption
+      await run.cancel()
+      if (crashes) await owner.restart()
+      expect(await errorOf(run.result({ timeout: '2m' }))).toMatch(/^CANCELLED/)
+      expect(await countAfterResume(interruption)).toBe(0)
+      expect(outcomes).toEqual([outcome])
+      expect((await run.graph()).status).toBe('cancelled')
+    }),
   )
 })

@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: number) => value)
 const CRASHES_MAX = 10
 
 describe('a workflow function that crashes its host outside its steps', () => {
-  expensive(it).each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
     ['at its start', async () => {}],
     ['after a timer', (ctx) => ctx.sleep('nap', '1m')],
     ['after a task', (ctx) => ctx.run(echo, 1)],

@@ -1,7 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import type { Holdfast } from '../../../src/client/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { expensive } from '../../support/cases.js'
 import { keyAt, startEmptyRanges } from './empty-ranges.js'
 
 const RANGES = 400
@@ -33,7 +32,7 @@ describe('with 200 empty ranges on either side of a row', () => {
     pageMs = (cluster.nowMs - beforeMs) / 10
   })
 
-  expensive(it).each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+  it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
     ['a scan', (db) => keysOf(db.scan({ prefix, limit: 1 })), [ROW]],
     ['a reverse scan', (db) => keysOf(db.scan({ prefix, limit: 1, reverse: true })), [ROW]],
     ['a scan to the end', (db) => keysOf(db.scan({ prefix })), [ROW]],

@@ -9,7 +9,6 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, take } from '../entities/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 
@@ -80,7 +79,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  expensive(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
+  it.each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
     const { world, top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -170,7 +169,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  expensive(it).each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
+  it.each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
     const { top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -181,7 +180,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  expensive(it).each(
+  it.each(
     SHAPES.flatMap(
       (shape) =>
         [

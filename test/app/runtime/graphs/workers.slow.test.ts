@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type App, graph, type Run, type TaskContext, type TaskOptions, task } from '../../../../src/app/index.js'
 import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 
 const declared = (version: number) => task('nap', { version }, (_, _ms: number) => '')
@@ -42,7 +41,7 @@ function withWorkers(
 const steps = async (run: Run) => (await run.history()).map(({ type }) => type).join(' ')
 
 describe('a task', () => {
-  expensive(it).each([
+  it.each([
     ['crash', 100, 'started reassigned completed'],
     ['pause', 30_500, 'started reassigned completed'],
     ['close', 8_200, 'started interrupted reassigned completed'],

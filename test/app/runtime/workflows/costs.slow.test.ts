@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { graph, limit, NonRetryableError, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { StepIndex } from '../../../../src/app/model/workflow/state/step-index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { PRODUCTION, Wallet, withHost } from './fixtures.js'
 
@@ -33,7 +32,7 @@ describe('eight times as many parallel steps take about eight times the work:', 
   const fanOut = (step: (ctx: WorkflowContext, n: number) => Promise<unknown>) =>
     workflow('wide', { shards: 1 }, (ctx, width: number) => Promise.all(upTo(width).map((n) => step(ctx, n))))
 
-  expensive(it).each<[string, object]>([
+  it.each<[string, object]>([
     ['tasks', fanOut((ctx, n) => ctx.run(double, n))],
     ['inline steps', fanOut((ctx, n) => ctx.step('inline', () => n))],
     ['tasks with a limit', fanOut((ctx, n) => ctx.run(limited, n))],

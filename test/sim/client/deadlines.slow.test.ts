@@ -4,7 +4,6 @@ import type { Request } from '../../../src/common/protocol/requests.js'
 import { Expirer } from '../../../src/store/replicas/requests/ttl/expirer.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { expensive } from '../../support/cases.js'
 import { onThreeRanges } from './three-ranges.js'
 
 afterEach(() => vi.restoreAllMocks())
@@ -66,7 +65,7 @@ describe.each([
 ])('a commit with a key in %s', (_, key) => {
   const isCommit = (request: Request) => request.kind === 'write' && request.writes[0]?.key === rawKey('a')
 
-  expensive(it).each(WRITES)('does not find it by %s after a snapshot has hidden it', (_, write) =>
+  it.each(WRITES)('does not find it by %s after a snapshot has hidden it', (_, write) =>
     onThreeRanges(async ({ cluster, db, other, sleep }) => {
       vi.spyOn(Expirer.prototype, 'poll').mockImplementation(() => {})
       for (const client of [db, other]) await client.getMany(['a', 'i', key])
@@ -86,7 +85,7 @@ describe.each([
     })(),
   )
 
-  expensive(it).each(WRITES)('finds it by %s before its deadline', (_, write) =>
+  it.each(WRITES)('finds it by %s before its deadline', (_, write) =>
     onThreeRanges(async ({ db }) => {
       await db.put(key, 1, { ttl: '2s' })
       expect(await write(db, key)).toBe(true)
