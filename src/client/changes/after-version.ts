@@ -17,6 +17,7 @@ const LAG_MS_MAX = 200
 
 export interface SpanChanges {
   readonly changes: readonly StoredChange[]
+  readonly bytes: number
   /** Every change up to this version is in this batch or an earlier one. A range that is ahead may add later ones. */
   readonly upTo: Version
   /** Whether many more changes may be waiting, because the batch is large or old. */
@@ -47,9 +48,10 @@ export async function* watchAfter(
     const { frontier } = decodeCursor(cursor)
     const upTo = frontier.map((entry) => entry.after).reduce(minVersion)
     const newest = frontier.map(({ history }) => history.version).reduce(maxVersion)
-    const isLarge = bytesOfChanges(changes) > BATCH.bytesMax / 2
+    const bytes = bytesOfChanges(changes)
+    const isLarge = bytes > BATCH.bytesMax / 2
     const isOld = versionMs(newest) - versionMs(upTo) > LAG_MS_MAX
-    yield { changes, upTo, hasBacklog: upTo < newest && (isLarge || isOld) }
+    yield { changes, bytes, upTo, hasBacklog: upTo < newest && (isLarge || isOld) }
   }
 }
 

@@ -234,6 +234,19 @@ describe('a watched list', () => {
       expect(reader.seen.slice(2)).toEqual(['5 9 8 7 6 4', '9 8 7 6 5 4', '5 9 8 7 6 4'])
     }))
 
+  it('waits for a range that lags by only a moment', () =>
+    withSite({}, async (site) => {
+      await site.splitAt([6, 99])
+      const reader = await site.reader().loadMore()
+      for (const rank of [20, 5, 20, 5]) {
+        // The read brings all ranges to the present, so that none has a backlog.
+        await site.post(50, { board: 'other', rank })
+        await reader.lists.sync()
+        await site.postAndWait(5, { rank })
+      }
+      expect(new Set(reader.seen.slice(2))).toEqual(new Set(['5 9 8 7 6 4', '9 8 7 6 5 4']))
+    }))
+
   it.each([
     { changes: 120, length: 10, splits: [8.5, 99] },
     { changes: 60, length: 12_000, splits: [] },

@@ -4,7 +4,6 @@ import type { RowPage } from '../../../../client/tables/types.js'
 import type { Key, Version } from '../../../../common/base/ids.js'
 import { type AnyQuery, pageLimitOf } from '../../../../common/base/index-keys.js'
 import { maxVersion, minVersion } from '../../../../common/base/version.js'
-import { bytesOfChanges } from '../../../../common/protocol/changes.js'
 import type { AppPorts } from '../../base/ports.js'
 import { IndexCursors } from '../../storage/indexes/cursor.js'
 import { currentIndexVersion, expectReady, type StoredIndex, spanOf } from '../../storage/indexes/read.js'
@@ -182,7 +181,7 @@ export class ListReader {
     const bytesMax = Math.max(CHANGES_BYTES_MIN, rows.bytes)
     const changes = await changesBetween(this.#db, rows.span, { after, upTo, bytesMax })
     if (changes === null) return new LoadedRows(this.#shape)
-    this.bytesRead += bytesOfChanges(changes)
+    for (const { value } of changes) this.bytesRead += value?.length ?? 0
     return rows.withChanges(changes)
   }
 
@@ -226,10 +225,10 @@ export class ListReader {
     }
   }
 
-  async #applyBatch({ changes, upTo, hasBacklog }: SpanChanges, signal: AbortSignal): Promise<void> {
+  async #applyBatch({ changes, bytes, upTo, hasBacklog }: SpanChanges, signal: AbortSignal): Promise<void> {
     const snapshot = this.#snapshot
     const affecting = changes.filter((change) => snapshot.rows.isAffectedBy(change))
-    this.bytesRead = bytesOfChanges(changes)
+    this.bytesRead = bytes
     snapshot.validUpTo = affecting.map(({ version }) => (version - 1) as Version).reduce(minVersion, upTo)
     // A range that lags may still bring the other half of a commit, such as the new place of a row that has moved.
     const isAheadOfSomeRange = affecting.some(({ version }) => version > upTo)
