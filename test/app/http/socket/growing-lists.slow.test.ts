@@ -238,6 +238,14 @@ describe('a watched list', () => {
     withSite({}, async (site) => {
       await site.splitAt([6, 99])
       const reader = await site.reader().loadMore()
+      const core = HoldfastClient.coreOf((site.fixture.hosts[0] as SimHost).db)!
+      const poll = core.changesPage.bind(core)
+      // The range that a row moves to answers later than the one that it leaves.
+      vi.spyOn(core, 'changesPage').mockImplementation(async (body, call) => {
+        const page = await poll(body, call)
+        if (page.changes.some(({ value }) => value !== null)) await site.sleep(50)
+        return page
+      })
       for (const rank of [20, 5, 20, 5]) {
         // The read brings all ranges to the present, so that none has a backlog.
         await site.post(50, { board: 'other', rank })
