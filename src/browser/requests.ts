@@ -20,7 +20,8 @@ const RETRY_BUDGET = { tokensMax: 2, tokensPerReply: 0.1 }
 /** A request without a timeout, such as a watch, cannot give up, and so waits longer once the budget is used up. */
 const SHED_BACKOFF = { initialMs: 2_000, maxMs: 8_000 }
 /** A browser does not tell a page why a handshake has failed. */
-const NO_SOCKET = 'no socket could be opened; if the server is up, it may lack api.attach, or a proxy may drop upgrades'
+const NO_SOCKET =
+  'no socket could be opened; the server may be down, overloaded or lack api.attach, or a proxy may drop upgrades'
 
 /** A request, with the callbacks for its responses. They must not run a page's code synchronously. */
 export interface RequestSpec {

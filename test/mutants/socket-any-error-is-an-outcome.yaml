@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/http/socket/change-order.ts
     text: |-
-      if (hasOutcome) this.#settled.add(n)
+      if (answer === 'outcome') this.#settled.add(n)
     replacement: |-
       this.#settled.add(n)

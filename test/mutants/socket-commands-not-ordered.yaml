@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/http/socket/session.ts
     text: |-
-      if (endpoint.isChange) await this.#order.awaitTurn(message)
+      if (endpoint.isChange) await this.#awaitPredecessor(message)
     replacement: |-
-      if (endpoint.isChange && message.n < 0) await this.#order.awaitTurn(message)
+      if (endpoint.isChange && message.n < 0) await this.#awaitPredecessor(message)

@@ -362,7 +362,7 @@ describe('attach', () => {
   it('is named to the page if it was forgotten, and another listener swallows the handshake', async () => {
     const { server, url } = await serve(['/'])
     server.on('upgrade', (_, socket) => socket.destroy())
-    await expect(connectPage(url, {}, { timeout: 100 }).whoAmI()).rejects.toThrow('it may lack api.attach')
+    await expect(connectPage(url, {}, { timeout: 100 }).whoAmI()).rejects.toThrow('lack api.attach')
   })
 
   it("refuses a framework's object in place of its server", () => {

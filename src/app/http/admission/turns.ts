@@ -19,8 +19,10 @@ interface Arrival {
  * @throws HoldfastError `OVERLOADED` if the wait is too long. A handshake keeps waiting instead, because refusing it
  * costs as much as accepting it, and its page would only come back.
  */
-export function awaitTurn(scheduler: HostScheduler, { address, caller = null, isHandshake }: Arrival): Promise<void> {
-  const client = visitorKey(caller, address === null ? '' : networkOf(address))
+export function awaitTurn(scheduler: HostScheduler, { address, caller, isHandshake }: Arrival): Promise<void> {
+  const isOnSocket = caller !== undefined
+  if (!isOnSocket) scheduler.markConnection()
+  const client = visitorKey(caller ?? null, address === null ? '' : networkOf(address))
   return new Promise((run, reject) => {
     if (isHandshake) scheduler.request(`handshakes of ${client}`, { run })
     else scheduler.request(client, { run, refuse: () => reject(REFUSAL) })

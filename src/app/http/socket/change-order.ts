@@ -1,5 +1,8 @@
 import { BoundedSet } from '../../../common/base/bounded.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { shedError } from '../../runtime/base/messages.js'
+
+type Answer = 'outcome' | 'shed' | 'noOutcome'
 
 /**
  * Keeps the *changes* of one socket in order. A change is a request with an effect, such as a command or a signal. It
@@ -9,8 +12,8 @@ import { HoldfastError } from '../../../common/base/errors.js'
  * out, and change 2 ran anyway. The client would resend 1, which could then take effect after 2.
  */
 export class ChangeOrder {
-  /** The unanswered changes, by number. Each promise resolves with whether the change has got an outcome. */
-  readonly #open = new Map<number, Promise<boolean>>()
+  /** The unanswered changes, by number. */
+  readonly #open = new Map<number, Promise<Answer>>()
   /** The latest changes with an outcome, whose answers may still be on their way. Forgetting one only costs a resend. */
   readonly #settled: BoundedSet<number>
 
@@ -19,24 +22,27 @@ export class ChangeOrder {
   }
 
   /** Registers a change, and returns the function to call when it has been answered. */
-  begin(n: number): (hasOutcome: boolean) => void {
-    let resolve: (hasOutcome: boolean) => void
-    const answered = new Promise<boolean>((onAnswered) => {
+  begin(n: number): (answer: Answer) => void {
+    let resolve: (answer: Answer) => void
+    const answered = new Promise<Answer>((onAnswered) => {
       resolve = onAnswered
     })
     this.#open.set(n, answered)
-    return (hasOutcome) => {
+    return (answer) => {
       this.#open.delete(n)
-      if (hasOutcome) this.#settled.add(n)
-      resolve(hasOutcome)
+      if (answer === 'outcome') this.#settled.add(n)
+      resolve(answer)
     }
   }
 
-  /** @throws HoldfastError `OUT_OF_ORDER` unless the change `after` has, or gets, an outcome. */
+  /** @throws HoldfastError `OUT_OF_ORDER` or `OVERLOADED`, unless the change `after` has, or gets, an outcome. */
   async awaitTurn({ n, after }: { n: number; after?: number | undefined }): Promise<void> {
     if (after === undefined || this.#settled.has(after)) return
     // Only a lower number is waited for, so that changes cannot wait for each other.
-    if (after < n && (await this.#open.get(after))) return
+    const answer = after < n ? await this.#open.get(after) : undefined
+    if (answer === 'outcome') return
+    // Otherwise the page would send its whole backlog again, outside of its retry budget.
+    if (answer === 'shed') throw shedError()
     throw new HoldfastError('OUT_OF_ORDER', 'the preceding request has no outcome; send both again')
   }
 }

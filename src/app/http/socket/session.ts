@@ -16,8 +16,10 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
 import { sizeOf } from '../../model/entity/patch/json-size.js'
+import { shedError } from '../../runtime/base/messages.js'
 import { every } from '../../runtime/base/timing.js'
 import type { Tracer } from '../../runtime/base/tracing.js'
+import { BURST_MS } from '../../runtime/base/work-queue.js'
 import { Access, type AccessPolicy } from '../access.js'
 import type { Ticket } from '../admission/ticket.js'
 import { awaitTurn } from '../admission/turns.js'
@@ -242,7 +244,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   async #serve(request: SocketRequest, endpoint: Endpoint, inputBytes: number): Promise<void> {
     const { n } = request.message
     const onAnswered = endpoint.isChange ? this.#order.begin(n) : undefined
-    request.releaseSuccessor = () => onAnswered?.(request.hasOutcome)
+    request.releaseSuccessor = () => onAnswered?.(request.hasOutcome ? 'outcome' : 'noOutcome')
     this.#requests.set(n, request)
     if (endpoint.makesPresent) this.presence.expect(request)
     this.trackMemory(REQUEST_BYTES + inputBytes)
@@ -253,14 +255,23 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.#requests.delete(n)
     this.#closeTicketIfDone()
     this.#usedMs = this.#deps.shared.clock.monotonicMs()
-    request.releaseSuccessor()
+    if (error?.isShed) onAnswered?.('shed')
+    else request.releaseSuccessor()
+  }
+
+  /** The scheduler does not see this wait, which grows for as long as a page calls faster than it is answered. */
+  async #awaitPredecessor(message: RequestMessage): Promise<void> {
+    const { clock, scheduler } = this.#deps.shared
+    const sinceMs = clock.monotonicMs()
+    await this.#order.awaitTurn(message)
+    if (scheduler.isShedding && clock.monotonicMs() - sinceMs > BURST_MS) throw shedError()
   }
 
   /** Runs the handler, and sends its reply or error. Returns the error, and never rejects. */
   async #answer(request: SocketRequest, endpoint: Endpoint): Promise<WireError | undefined> {
     const { message, access, signal } = request
     try {
-      if (endpoint.isChange) await this.#order.awaitTurn(message)
+      if (endpoint.isChange) await this.#awaitPredecessor(message)
       const isHandshake = message.hasValue === true && endpoint.op.startsWith('watch')
       await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller, isHandshake })
       signal.throwIfAborted()

@@ -11,6 +11,8 @@ const INTERACTIVE_MS = 1_000
 const STRETCHED_SLICE_MS = 100
 /** The iterations of the event loop between two slices. Node.js accepts only one connection in each. */
 const POLLS = { count: 48, msMax: 25 }
+/** They go on for up to this long while each brings a connection, because more may be waiting where nothing can refuse them. */
+const ACCEPT_MS_MAX = 200
 /** The part of the time that background work gets however many calls and requests wait. */
 const BACKGROUND_SHARE = 0.1
 /** A waiting request is admitted after this many calls, so that the app's own calls cannot lock its visitors out. */
@@ -63,6 +65,7 @@ export class HostScheduler {
   /** How far background work is behind its share. */
   #backgroundOwedMs = 0
   #callsSinceRequest = 0
+  #hasNewConnection = false
   #interactiveUntilMs = Number.NEGATIVE_INFINITY
   #lastRefusal: { readonly atMs: number; readonly overload: Overload } | null = null
 
@@ -75,18 +78,31 @@ export class HostScheduler {
     return this.#sliceAgeMs() >= STRETCHED_SLICE_MS
   }
 
+  /** Whether anything has been refused lately. */
+  get isShedding(): boolean {
+    return this.#lastRefusal !== null && this.#clock.monotonicMs() - this.#lastRefusal.atMs < OVERLOAD_MS
+  }
+
   /** Null unless the host is overloaded. */
   get overload(): Overload | null {
     const nowMs = this.#clock.monotonicMs()
     const longest = this.#longestQueue(nowMs)
     if (longest.waitMs >= OVERLOAD_MS) return longest
-    const refusal = this.#lastRefusal
-    return refusal !== null && nowMs - refusal.atMs < OVERLOAD_MS ? refusal.overload : null
+    return this.isShedding ? this.#lastRefusal!.overload : null
+  }
+
+  recordRefusal(overload: Overload): void {
+    this.#lastRefusal = { atMs: this.#clock.monotonicMs(), overload }
   }
 
   /** Says that somebody is waiting for this host right now, as the players of a ticking entity do. */
   markInteractive(): void {
     this.#interactiveUntilMs = this.#clock.monotonicMs() + INTERACTIVE_MS
+  }
+
+  /** Says that a request may have come on a new connection. */
+  markConnection(): void {
+    this.#hasNewConnection = true
   }
 
   /** Schedules a call or query. Clients take turns. */
@@ -182,19 +198,20 @@ export class HostScheduler {
 
   readonly #endSlice = (): void => {
     this.#chargeRunning()
-    if (this.#size === 0) {
-      this.#sliceStartMs = null
-      return
-    }
     const nowMs = this.#clock.monotonicMs()
-    this.#poll({ count: this.#mayRunNext() ? 0 : POLLS.count, untilMs: nowMs + POLLS.msMax })
-    this.#refuseOverdue(nowMs)
+    const isUsedUp = this.#size > 0 && !this.#mayRunNext()
+    this.#poll({ count: isUsedUp ? POLLS.count : 0, sinceMs: nowMs })
+    if (this.#size > 0) this.#refuseOverdue(nowMs)
   }
 
   /** Lets the event loop iterate before the next slice. An iteration without I/O takes only microseconds. */
-  #poll({ count, untilMs }: { count: number; untilMs: number }): void {
-    if (count === 0 || this.#clock.monotonicMs() >= untilMs) this.#deferSlice()
-    else this.#clock.defer(() => this.#poll({ count: count - 1, untilMs }))
+  #poll({ count, sinceMs }: { count: number; sinceMs: number }): void {
+    const elapsedMs = this.#clock.monotonicMs() - sinceMs
+    const goesOn = this.#hasNewConnection ? elapsedMs < ACCEPT_MS_MAX : count > 0 && elapsedMs < POLLS.msMax
+    this.#hasNewConnection = false
+    if (goesOn) this.#clock.defer(() => this.#poll({ count: count - 1, sinceMs }))
+    else if (this.#size > 0) this.#deferSlice()
+    else this.#sliceStartMs = null
   }
 
   #nextQueue(): WorkQueue {
@@ -220,7 +237,7 @@ export class HostScheduler {
   #refuseOverdue(nowMs: number): void {
     const overload = this.#longestQueue(nowMs)
     const overdue = [this.#calls, this.#requests, this.#background].flatMap((queue) => queue.takeOverdue(nowMs))
-    if (overdue.length > 0) this.#lastRefusal = { atMs: nowMs, overload }
+    if (overdue.length > 0) this.recordRefusal(overload)
     for (const work of overdue) work.refuse?.()
   }
 

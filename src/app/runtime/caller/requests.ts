@@ -345,10 +345,13 @@ export class RequestTracker {
   }
 
   /** The calls to one busy entity wait here, where its host's scheduler cannot see them. */
-  #shedOverdue({ calls }: CallQueue): void {
-    const overdueBeforeMs = this.#ports.clock.monotonicMs() - BURST_MS
+  #shedOverdue({ type, calls }: CallQueue): void {
+    const nowMs = this.#ports.clock.monotonicMs()
     for (const { call, pending, sinceMs } of calls) {
-      if (call.visitor !== undefined && !pending.mayHaveRun && sinceMs < overdueBeforeMs) pending.fail(SHED)
+      const waitMs = Math.round(nowMs - sinceMs)
+      if (call.visitor === undefined || pending.mayHaveRun || pending.isDone || waitMs <= BURST_MS) continue
+      this.#ports.scheduler.recordRefusal({ queue: `calls to one ${type}`, waitMs })
+      pending.fail(SHED)
     }
   }
 

@@ -116,6 +116,22 @@ it('keeps serving requests while the work between the slices never ends', async 
   expect(visits.ran).toBeGreaterThan(170)
 })
 
+it('accepts the waiting connections promptly, although requests take their time outside the slices', async () => {
+  const { time, process, scheduler } = setUp()
+  let waiting = 300
+  const run = () => process.clock.defer(() => process.spend(20))
+  // Like Node.js, this accepts one connection in each iteration of the event loop.
+  const accept = () => {
+    waiting--
+    scheduler.markConnection()
+    scheduler.request('a', { run })
+    if (waiting > 0) process.clock.defer(accept)
+  }
+  accept()
+  await time.runUntil(500)
+  expect(waiting).toBe(0)
+})
+
 it('interrupts background work more often after a call', async () => {
   const { time, process, submit } = setUp()
   const fired = new Promise((resolve) => process.clock.setTimer(60, () => resolve(time.nowMs)))

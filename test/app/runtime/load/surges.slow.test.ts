@@ -38,6 +38,15 @@ it.each(Object.entries(PATHS))('serves what it can of a surge over %s, refuses t
   }),
 )
 
+it('refuses promptly what pages send to one entity faster than it answers them', () =>
+  new LoadWorld(2 * WORK_MS).run(async (world) => {
+    const { socket } = world.serve()
+    const visits = await world.offer(3, (user) => socket(user, 'popular'), world.after(15_000))
+    const late = visits.filter(({ code }) => code !== 'OK' && code !== 'OVERLOADED')
+    expect(late.length / visits.length).toBeLessThan(0.01)
+    expect(world.host.scheduler.overload?.queue).toBe('calls to one account')
+  }))
+
 it('lets pages retry only a small part of a surge', () =>
   new LoadWorld(WORK_MS).run(async (world) => {
     const { socket, traffic } = world.serve()
