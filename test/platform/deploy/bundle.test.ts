@@ -118,6 +118,11 @@ describe('a release', () => {
       ['rates/eu.csv'],
     ],
     ['imported text', { 'app.ts': "export { default } from './terms.txt?raw'", 'terms.txt': '' }, ['terms.txt']],
+    [
+      'text that becomes a constant',
+      { 'app.ts': "import t from './t.txt?raw'\nconsole.log(t)", 't.txt': 'hi' },
+      ['t.txt'],
+    ],
     ['data that .holdfastignore asks for', { '.holdfastignore': '!rates', 'rates/eu.csv': '' }, ['rates/eu.csv']],
     ['code with the name of a secret', { 'a.env.js': '', 'credentials.json': '{}' }, ['a.env.js', 'credentials.json']],
     ['what .holdfastignore asks for', { '.holdfastignore': '!geo.db', 'geo.db': '' }, ['geo.db']],

@@ -156,7 +156,7 @@ export class Compiler {
         target: 'node20.19',
         define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
       },
-      plugins: [...plugins, translateMainCheck(file), this.#imports(file), rawText(this.#onFile)],
+      plugins: [...plugins, translateMainCheck(file), this.#imports(file), rawText(this.#onFile), this.#recordInlined],
       onLog: (level, { code, exporter, message }) => {
         if (code === 'UNRESOLVED_IMPORT')
           this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
@@ -173,11 +173,17 @@ export class Compiler {
         sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
       },
     })
-    for (const id of output[0].moduleIds.filter(isAbsolute)) {
+    return output[0].code
+  }
+
+  /** The output's own list of modules lacks those whose constants were folded into their importer. */
+  readonly #recordInlined: Plugin = {
+    name: 'holdfast-inlined',
+    moduleParsed: ({ id }) => {
+      if (!isAbsolute(id)) return
       if (id.endsWith('.json')) this.#inlined.add(id)
       if (id.endsWith(RAW_SUFFIX)) this.#inlined.add(id.slice(0, -RAW_SUFFIX.length))
-    }
-    return output[0].code
+    },
   }
 
   /** Turns each import of `file` into the relative path of a file in the release. JSON and text are inlined. */
