@@ -18,7 +18,11 @@ export function scheduleOverload(world: World, host: SimHost, untilMs: number): 
   )
 }
 
-function flood(world: World, { process, scheduler }: SimHost, queue: 'call' | 'request'): void {
+export function flood(
+  world: Pick<World, 'cluster' | 'count'>,
+  { process, scheduler }: SimHost,
+  queue: 'call' | 'request',
+): void {
   const submit = scheduler[queue].bind(scheduler)
   scheduler[queue] = (client, { run, refuse }) => {
     const countAndRefuse = () => {

@@ -92,7 +92,7 @@ export const smallLimits: Readonly<
 /** These limits are small in most runs, because a run of a few seconds would rarely reach their production values. */
 const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs', 'emptyLoadsPerIdScan']
 /** Mutants name their killers among the seeds up to this one, so those have no overloads. */
-const FIXED_SEEDS = 100
+export const FIXED_SEEDS = 100
 const LONG_EVERY = 40
 /** The fraction of runs in which nodes join and leave. */
 const MEMBERSHIP_CHANGE_RATIO = 0.15

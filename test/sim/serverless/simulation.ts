@@ -1,4 +1,6 @@
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { flood } from '../entities/overload.js'
+import { FIXED_SEEDS } from '../entities/plan.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { deployUnderLoad, killedDeploys, racingDeploys } from './deploying.js'
 import { badRelease, unreachableRunner } from './failing.js'
@@ -21,6 +23,10 @@ const SCENARIOS = [
   networkFault,
 ].flatMap((other) => [pendingWork, other])
 
+function floodHosts(platform: Platform): void {
+  for (const { host } of platform.children()) if (host?.state === 'up') flood(platform, host, 'call')
+}
+
 /** Runs one scenario with up to three runners, and then checks that all apps go to sleep with consistent rows. */
 export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
   const scenario = SCENARIOS[(seed - 1) % SCENARIOS.length]!
@@ -32,6 +38,8 @@ export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): P
   const run = async () => {
     platform.count(scenario.name)
     await Promise.all(Array.from({ length: 1 + random.below(3) }, () => platform.addMachine()))
+    if (scenario === deployUnderLoad && seed > FIXED_SEEDS)
+      cluster.scheduler.schedule(random.between(2_000, 6_000), () => floodHosts(platform))
     await scenario(platform, new Model(cluster))
     await platform.untilAsleep(150_000)
     await platform.hosts.check(platform.db)
