@@ -259,7 +259,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     else request.releaseSuccessor()
   }
 
-  /** The scheduler does not see this wait, which grows for as long as a page calls faster than it is answered. */
+  /** Waits for the page's previous change. The scheduler cannot see this queue, so under overload a long wait is shed here. */
   async #awaitPredecessor(message: RequestMessage): Promise<void> {
     const { clock, scheduler } = this.#deps.shared
     const sinceMs = clock.monotonicMs()
