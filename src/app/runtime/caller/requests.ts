@@ -361,7 +361,8 @@ export class RequestTracker {
       if (!this.#shedRetries.has(retry)) return
       cancelBackoff()
       this.#shedRetries.delete(retry)
-      action()
+      // A host in this process can answer synchronously, which would nest one retry in another.
+      void Promise.resolve().then(action)
     }
     const cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, attempt, SHED_BACKOFF), retry)
     this.#shedRetries.add(retry)

@@ -34,7 +34,7 @@ brandClass(RejectedError, 'RejectedError')
 
 /**
  * The rejection of a request to an entity that does not exist. It does not end a watch. A rejection that the view
- * itself throws does end the watch, whatever its code.
+ * itself throws ends any watch but a socket's, whatever its code.
  */
 export class MissingEntityError extends RejectedError {
   constructor(details: unknown) {
