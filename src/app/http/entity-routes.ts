@@ -61,7 +61,7 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   const action = prepareView(context, handlerOf(definition, 'views', name), { id, args })
   await access.authorize(action)
   const view = [name, ...args] as const
-  const handle = callerHandle(context, definition.type, id)
+  const handle = callerHandle(context, definition.type, id, { checkedArgs: action.checkedHash?.() })
   if (!wantsStream(exchange.request)) {
     const value = await handle.query(...view)
     exchange.admit()

@@ -1,9 +1,9 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
+import { checkedHashOf } from '../model/entity/values/checked-hash.js'
 import { findDifference, isEqualValue, isRecord } from '../model/entity/values/equality.js'
 import { validate, validateArguments } from '../model/entity/values/schema.js'
-import { checkedHashOf } from '../model/workflow/state/value-hash.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'
 
@@ -17,18 +17,25 @@ export interface ParsedInput<T = unknown> {
   readonly expectRepeatable?: () => Promise<void>
 }
 
+export interface ParsedArguments extends ParsedInput<unknown[]> {
+  /** Returns the `checkedArgs` for the host. Call it after the rules have run. */
+  readonly checkedHash?: () => string | undefined
+}
+
 /** Parses the arguments of a command, view or list. */
 export function validateClientArguments(
   access: Access,
   { name, schemas = [] }: { readonly name: string; readonly schemas: readonly Schema[] | undefined },
   args: unknown[],
-): ParsedInput<unknown[]> {
+): ParsedArguments {
   if (args.length > schemas.length) {
     const message = `it has ${args.length} arguments; expected at most ${schemas.length}, one for each of its schemas`
     throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
   }
   const parseArguments = (copy: unknown[]) => validateArguments(name, schemas, copy)
-  return parse(access, `the arguments of ${name}`, args, parseArguments)
+  const parsed = parse(access, `the arguments of ${name}`, args, parseArguments)
+  if (parsed.expectRepeatable === undefined || hasKeptAll(args, parsed.input)) return parsed
+  return { input: parsed.input, ...hashOnceRead(parsed, parsed.input.slice(0, args.length)) }
 }
 
 /** A run's input, or the data of a signal or update. */
@@ -65,13 +72,18 @@ export function validateClientValue(
 }
 
 function clientValueOf(sent: unknown, parsed: ParsedInput): ClientValue {
+  const { expectRepeatable, checkedHash } = hashOnceRead(parsed, parsed.input)
+  return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
+}
+
+/** `expectRepeatable` is called whenever a rule has read the input, and `checkedHash` returns nothing until then. */
+function hashOnceRead(parsed: ParsedInput, hashed: unknown) {
   let wasRead = false
   const expectRepeatable = async () => {
     wasRead = true
     await parsed.expectRepeatable?.()
   }
-  const checkedHash = () => (wasRead ? checkedHashOf(parsed.input) : undefined)
-  return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
+  return { expectRepeatable, checkedHash: () => (wasRead ? checkedHashOf(hashed) : undefined) }
 }
 
 /** Whether a schema has at most added to a value, so that a rule sees everything that the client has sent. */

@@ -14,7 +14,7 @@ import type { AnyHandleOptions } from '../runtime/caller/handle.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
-import { validateClientArguments } from './inputs.js'
+import { type ParsedArguments, validateClientArguments } from './inputs.js'
 
 /** Child runs are nested at most this deep. */
 const LINKS_MAX = 16
@@ -33,8 +33,10 @@ export function prepareCommand(
 ): () => Promise<unknown> {
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
   const parsed = validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
-  const handle = callerHandle({ app, access }, definition.type, id, idempotencyKey)
-  const call = () => handle[name]!(...args)
+  const call = () => {
+    const options = { idempotencyKey, checkedArgs: parsed.checkedHash?.() }
+    return callerHandle({ app, access }, definition.type, id, options)[name]!(...args)
+  }
   return () => access.change({ operation: 'command', id, name, isOfEntity: true, ...parsed }, call)
 }
 
@@ -43,15 +45,15 @@ export function prepareView(
   { access }: OperationContext,
   view: ViewDefinition,
   { id, args }: { id: string; args: unknown[] },
-): Action {
+): Action & ParsedArguments {
   const parsed = validateClientArguments(access, view, args)
   return { operation: 'view', id, name: view.name, ...parsed, isOfEntity: true, isPerCaller: view.isPerCaller }
 }
 
 /** Returns a handle that acts in the name of the request's caller. */
-export function callerHandle({ app, access }: OperationContext, type: string, id: string, idempotencyKey?: string) {
+export function callerHandle({ app, access }: OperationContext, type: string, id: string, given: AnyHandleOptions) {
   const { caller, visitor, user } = access
-  const options: AnyHandleOptions = { visitor, gatewayUser: user, idempotencyKey }
+  const options: AnyHandleOptions = { visitor, gatewayUser: user, ...given }
   const handle = app.entity(type, id).withOptions(options)
   return caller === null ? handle : handle.as(caller)
 }

@@ -94,7 +94,7 @@ async function serveQuery(request: SocketRequest, definition: EntityDefinition):
   const args = argumentsOf(request)
   const action = prepareView(request, handlerOf(definition, 'views', name), { id, args })
   await request.access.authorize(action)
-  return callerHandle(request, type, id).query(name, ...args)
+  return callerHandle(request, type, id, { checkedArgs: action.checkedHash?.() }).query(name, ...args)
 }
 
 async function serveWatch(request: SocketRequest, definition: EntityDefinition): Promise<never> {
@@ -104,7 +104,7 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
   const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
   const action = prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
-  const target = { type, id, view: [name, ...args], isLive } as const
+  const target = { type, id, view: [name, ...args], isLive, checkedArgs: action.checkedHash?.() } as const
   // A live view has no value until somebody is present, so its caller is present as soon as the host admits the watch.
   if (isLive) {
     const { app, access, session, signal } = request

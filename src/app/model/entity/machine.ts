@@ -45,8 +45,8 @@ import { detachedListing, isSameListing, type Listing } from './shard/listing.js
 import type { ListingChange } from './shard/shard-summary.js'
 import { EntityState } from './state/entity-state.js'
 import { initialStateOf, loadState, reducerFor } from './state/load.js'
-import { validateArguments } from './values/schema.js'
-import { decodeArguments, encode, encodeChecked } from './values/values.js'
+import { type EncodedArguments, parseArguments } from './values/schema.js'
+import { encode, encodeChecked } from './values/values.js'
 import { evaluateQuery, evaluateWatch } from './views/durable-view.js'
 import type { TimeLimit, ViewCall } from './views/view.js'
 
@@ -63,7 +63,7 @@ const NO_REPLY = encode({}).slice()
 const MAINTENANCE: CommitCause = { kind: 'maintenance' }
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
-export interface Call {
+export interface Call extends EncodedArguments {
   readonly id: string
   /**
    * A cluster time that is the same for every retry of the call. The call's commit never gets an earlier timestamp, so
@@ -74,8 +74,6 @@ export interface Call {
   readonly caller: string | null
   /** See `LoggedCall.user`. The host that has authenticated the call sets it. */
   readonly user?: string
-  /** The arguments, as an encoded array. */
-  readonly args: Uint8Array
   /** Set if the caller generated the entity's id for this call, so that no other call can have created the entity. */
   readonly createsEntity?: true
   /** The W3C trace context of the span that made the call, if it is traced. */
@@ -384,7 +382,7 @@ export class EntityMachine {
    * still owns the shard, and a retry of the call finds the same outcome in the log.
    */
   call(
-    { id, issuedAt, name, caller, user, args, traceparent }: Call,
+    { id, issuedAt, name, caller, user, args, checkedArgs, traceparent }: Call,
     nowMs: number,
     argsHash?: string,
     { refusal, timeLimit }: CallGuards = {},
@@ -401,7 +399,7 @@ export class EntityMachine {
       if (refusal) throw refusal
       expectEntity(this, name)
       if (this.isOutboxExhausted) throw outboxExhaustedError(this, this.#gate)
-      const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
+      const values = parseArguments(name, this.definition.commandSchemas.get(name), { args, checkedArgs })
       const run = (ctx: HandlerContext) => command(ctx, ...values)
       const reply = HandlerContext.run(this, draft, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, scope)
       commit.outcome = reply === undefined ? {} : { reply }

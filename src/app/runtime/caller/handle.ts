@@ -11,6 +11,7 @@ import type { HandleOptions } from '../../model/app-types.js'
 import type { Visitor } from '../../model/entity/calls/visitor.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
+import type { EncodedArguments } from '../../model/entity/values/schema.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values/values.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
@@ -23,7 +24,7 @@ export interface HandleContext extends WatchContext {
   newCallId(): string
 }
 
-export interface HandleSettings {
+export interface HandleSettings extends Pick<EncodedArguments, 'checkedArgs'> {
   readonly caller: string | null
   readonly timeoutMs: number
   /** Whether queries may be answered from a state that is slightly out of date. */
@@ -37,8 +38,9 @@ export interface HandleSettings {
   readonly stepKeys?: StepKeys | undefined
 }
 
-/** Only the HTTP service sets `visitor` and `gatewayUser`, and only `appForStep` sets `stepKeys`. */
-export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'stepKeys'>
+/** Only `appForStep` sets `stepKeys`, and only the HTTP service sets the others. */
+export type AnyHandleOptions = HandleOptions &
+  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -88,6 +90,7 @@ export class EntityHandle {
       stepKeys: 'an object or undefined',
       visitor: 'an array or undefined',
       gatewayUser: 'a string or undefined',
+      checkedArgs: 'a string or undefined',
     })
     const before = this.#settings
     const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
@@ -104,6 +107,7 @@ export class EntityHandle {
       key,
       visitor: options.visitor ?? before.visitor,
       gatewayUser: options.gatewayUser ?? before.gatewayUser,
+      checkedArgs: options.checkedArgs ?? before.checkedArgs,
       stepKeys: options.stepKeys ?? before.stepKeys,
     })
   }
@@ -112,10 +116,11 @@ export class EntityHandle {
     try {
       expectId('the name of the view', view)
       const { type, id } = this.#target
-      const { caller, timeoutMs, isStale, visitor, stepKeys } = this.#settings
+      const { caller, timeoutMs, isStale, visitor, stepKeys, checkedArgs } = this.#settings
       const request = { op: 'query', type, id, view, caller, args: this.#encode(values), isStale } as const
       const origin = { ...(visitor && { visitor }), ...(stepKeys && { isFromStep: true }) }
-      return this.#context.requests.query({ ...request, ...origin }, timeoutMs).promise
+      return this.#context.requests.query({ ...request, ...origin, ...(checkedArgs && { checkedArgs }) }, timeoutMs)
+        .promise
     } catch (error) {
       return Promise.reject(error)
     }
@@ -129,15 +134,15 @@ export class EntityHandle {
 
   watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
     expectNoExtraArguments('watch', extra, 'read the updates with for await')
-    const { caller, timeoutMs } = this.#settings
-    return watch(this.#context, { ...this.#target, caller, timeoutMs }, options)
+    const { caller, timeoutMs, checkedArgs } = this.#settings
+    return watch(this.#context, { ...this.#target, caller, timeoutMs, checkedArgs }, options)
   }
 
   #call(name: string, values: readonly unknown[]): Promise<unknown> {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys } = this.#settings
+      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, checkedArgs } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -155,6 +160,7 @@ export class EntityHandle {
         name,
         caller,
         args: this.#encode(values),
+        ...(checkedArgs && { checkedArgs }),
         ...(visitor && { visitor }),
         ...(stepKeys && { isFromStep: true }),
         ...(gatewayUser !== undefined && { user: gatewayUser }),

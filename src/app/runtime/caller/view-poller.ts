@@ -31,7 +31,9 @@ const UNKNOWN_FEED = 'unknown'
 const REFUSED_RETRY_MS = 1_000
 const DONE = { done: true, value: undefined } as const
 
-export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList' | 'through'> {
+export interface WatchTarget
+  extends EntityAddress,
+    Pick<WatchRequest, 'isLive' | 'isList' | 'through' | 'checkedArgs'> {
   readonly view: readonly [name: string, ...args: unknown[]]
 }
 
@@ -70,11 +72,12 @@ function firstCursorOf({ caller, visitor, follows, hasValue, from = 0 }: ViewWat
 }
 
 function firstPollOf(deps: ViewPollerDeps, options: ViewWatchOptions) {
-  const { type, id, isLive, isList, through } = options
+  const { type, id, isLive, isList, through, checkedArgs } = options
   const [view, ...values] = options.view
   const args = encodeChecked('the arguments', values, deps.limits).slice()
   const list = isList && { isList, through }
-  const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...list }
+  const checked = checkedArgs && { checkedArgs }
+  const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...list, ...checked }
   const cursor = firstCursorOf(options)
   // A live view has no value until a caller is present in the entity, which may take any time.
   const timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)

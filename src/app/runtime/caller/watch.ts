@@ -19,7 +19,7 @@ export interface WatchContext extends PollContext {
   readonly viewPoller: ViewPoller
 }
 
-interface Watcher extends EntityAddress {
+interface Watcher extends EntityAddress, Pick<ViewWatchOptions, 'checkedArgs'> {
   readonly caller: string | null
   readonly timeoutMs: number
 }

@@ -77,6 +77,7 @@ const isCall = objectOf({
   caller: orNull(isText),
   user: isOptionalText,
   args: isArguments,
+  checkedArgs: isOptionalText,
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   visitor: isOptionalVisitor,
@@ -105,6 +106,7 @@ const hasFieldsOfRequest = byOp(
       view: isText,
       caller: orNull(isCallerName),
       args: isArguments,
+      checkedArgs: isOptionalText,
       isStale: isBoolean,
       visitor: isOptionalVisitor,
       isFromStep: anyOf(exactly(undefined), exactly(true)),
@@ -119,6 +121,7 @@ const hasFieldsOfRequest = byOp(
     watch: {
       view: isText,
       args: isArguments,
+      checkedArgs: isOptionalText,
       isLive: isBoolean,
       isList: anyOf(exactly(undefined), exactly(true)),
       through: (value: unknown) =>

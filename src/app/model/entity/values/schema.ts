@@ -9,7 +9,17 @@ import {
   ValidationError,
 } from '../../../../common/base/schema.js'
 import { protectPrototypes } from '../isolation/built-ins.js'
-import { expectSynchronous } from './values.js'
+import { decodeArguments, expectSynchronous } from './values.js'
+
+export interface EncodedArguments {
+  /** The arguments, as an encoded array. */
+  readonly args: Uint8Array
+  /** The hash of what an access rule has read, if a schema has hidden a part of the arguments from it. */
+  readonly checkedArgs?: string | undefined
+}
+
+import { RejectedError } from '../calls/outcome.js'
+import { checkedHashOf } from './checked-hash.js'
 
 /**
  * Returns the value as the schema has parsed it, or unchanged if there is no schema.
@@ -35,6 +45,19 @@ export function validateArguments(name: string, schemas: readonly Schema[] | und
     throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
   }
   return schemas.map((schema, at) => validate(`argument ${at + 1} of ${name}`, schema, args[at]))
+}
+
+/** Like `validateArguments`, but refuses to make other values of them than an access rule has read (decision 0178). */
+export function parseArguments(
+  name: string,
+  schemas: readonly Schema[] | undefined,
+  { args, checkedArgs }: EncodedArguments,
+): unknown[] {
+  const sent = decodeArguments(args)
+  const values = validateArguments(name, schemas, sent)
+  if (checkedArgs === undefined || checkedArgs === checkedHashOf(values.slice(0, sent.length))) return values
+  const problem = `the entity's host parses the arguments of ${name} into other values than the access rule has seen`
+  throw new RejectedError('VERSION_CHANGED', `${problem}; make a new call once all servers run the same release`)
 }
 
 /** Validates the option `schemas` or `live.schemas`. `names` lists the commands and views that it may describe. */

@@ -2,8 +2,8 @@
 import { formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { Schema } from '../../../../common/base/schema.js'
-import { validateArguments } from '../values/schema.js'
-import { decodeArguments, encode, expectSynchronous } from '../values/values.js'
+import { type EncodedArguments, parseArguments } from '../values/schema.js'
+import { encode, expectSynchronous } from '../values/values.js'
 
 /** The internal form of a `View`. */
 export interface ViewDefinition {
@@ -15,11 +15,9 @@ export interface ViewDefinition {
 }
 
 /** A view as one caller asks for it. */
-export interface ViewInvocation {
+export interface ViewInvocation extends EncodedArguments {
   readonly view: string
   readonly caller: string | null
-  /** The arguments, as an encoded array. */
-  readonly args: Uint8Array
 }
 
 /** Calls a command or view, and throws if it has to interrupt it. */
@@ -51,8 +49,9 @@ export function viewMap(
 }
 
 /** Validates the arguments of a view, and runs it on a read-only state. */
-export function callView(view: ViewDefinition, state: unknown, { caller, args, timeLimit }: ViewCall): unknown {
-  const values = validateArguments(view.name, view.schemas, decodeArguments(args))
+export function callView(view: ViewDefinition, state: unknown, invocation: ViewCall): unknown {
+  const { caller, timeLimit } = invocation
+  const values = parseArguments(view.name, view.schemas, invocation)
   const first = view.isPerCaller ? { state, caller } : state
   const call = () => view.handler(first, ...values)
   return expectSynchronous('it', timeLimit === undefined ? call() : timeLimit(call))
@@ -60,7 +59,7 @@ export function callView(view: ViewDefinition, state: unknown, { caller, args, t
 
 /** Drops the caller unless the view can see it, so that invocations with the same value are equal. */
 export function normalizeInvocation(view: ViewDefinition | undefined, invocation: ViewInvocation): ViewInvocation {
-  return { view: invocation.view, caller: view?.isPerCaller ? invocation.caller : null, args: invocation.args }
+  return view?.isPerCaller ? invocation : { ...invocation, caller: null }
 }
 
 /** Returns what identifies a normalized invocation in the quarantine of its view. */

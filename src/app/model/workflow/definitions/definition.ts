@@ -27,6 +27,7 @@ import {
 } from '../../entity/definition.js'
 import { protectPrototypes } from '../../entity/isolation/built-ins.js'
 import type { PendingMessage } from '../../entity/rows.js'
+import { checkedHashOf } from '../../entity/values/checked-hash.js'
 import { validate } from '../../entity/values/schema.js'
 import { decode } from '../../entity/values/values.js'
 import { limitSpecsOf } from '../../limit/limit.js'
@@ -82,7 +83,6 @@ import {
 } from '../state/parsing.js'
 import { isFinished, type RunEntityState } from '../state/run.js'
 import type { JoinedStart } from '../state/step.js'
-import { checkedHashOf } from '../state/value-hash.js'
 import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
 

@@ -4,6 +4,7 @@
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'
+import { checkedHashOf } from '../../entity/values/checked-hash.js'
 import { isEqualValue } from '../../entity/values/equality.js'
 import { isTask, type TaskDefinition } from '../api/task.js'
 import type { ContinuedEvent } from '../reducers/function-reducers.js'
@@ -11,7 +12,6 @@ import { nextMatch } from '../reducers/inbox.js'
 import { isLargeValue } from '../rows/large-values.js'
 import { parseForOtherVersion, parseMessage, parseValue } from '../state/parsing.js'
 import { type FunctionRun, isFinished, mainStepOf, type QueuedSignal } from '../state/run.js'
-import { checkedHashOf } from '../state/value-hash.js'
 
 type Code = Omit<ContinuedEvent, 'at'>
 type HostedFunction = EntityDefinition & Required<TaskDefinition> & { readonly workflowVersion: number }

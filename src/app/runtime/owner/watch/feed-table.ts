@@ -53,9 +53,13 @@ export class FeedTable {
   }
 
   /** Finds or creates a feed, and marks it as used. Returns null if there is no room. `viewKey` is from `viewKeyOf`. */
-  use(viewKey: string, { view, args }: Omit<ViewInvocation, 'caller'>, cursor: ViewCursor): ViewFeed | null {
+  use(
+    viewKey: string,
+    { view, args, checkedArgs }: Omit<ViewInvocation, 'caller'>,
+    cursor: ViewCursor,
+  ): ViewFeed | null {
     const [caller, , , visitor] = cursor
-    const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args })
+    const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args, checkedArgs })
     // Keys cannot collide, because the name of a caller has no slash, and is not empty.
     const key = `${invocation.caller ?? ''}/${viewKey}`
     const existing = this.#entries.get(key)

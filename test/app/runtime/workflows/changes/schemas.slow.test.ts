@@ -10,7 +10,7 @@ import {
   type WorkflowOptions,
   workflow,
 } from '../../../../../src/app/index.js'
-import { checkedHashOf } from '../../../../../src/app/model/workflow/state/value-hash.js'
+import { checkedHashOf } from '../../../../../src/app/model/entity/values/checked-hash.js'
 import type { RunHandle } from '../../../../../src/app/runtime/caller/run.js'
 import { replayOpenRuns } from '../../../../../src/platform/deploy/replay-check.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
