@@ -82,6 +82,8 @@ export class HttpGateway {
       tls && { ...tls, clientOf: (socket) => this.#connections.networkBehind(socket) },
     )
     this.#connections.admitTo(this.#server)
+    // With TLS, a connection's first request comes several iterations of the event loop later.
+    this.#server.on('connection', () => this.#service.shared.scheduler.markConnection())
   }
 
   get server(): Server {

@@ -10,6 +10,7 @@ const HANDSHAKES_MAX = 512
 const SWEEP_MS = 1_000
 /** The first byte of every TLS connection. */
 const HANDSHAKE_RECORD = 0x16
+const ABANDONED = 'it has left during the TLS handshake, after a timeout or because it does not trust the certificate'
 
 export interface ListenerTls {
   readonly certificates: Certificates
@@ -54,7 +55,7 @@ export class TlsAcceptor {
     this.#handshakes.set(name, handshake)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
-      if (this.#handshakes.get(name) === handshake) this.#reject(name, 'the TLS handshake was not completed')
+      if (this.#handshakes.get(name) === handshake) this.#reject(name, ABANDONED)
     })
     socket.once('readable', () => this.#begin(name, socket))
   }

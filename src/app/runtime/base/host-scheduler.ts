@@ -100,7 +100,7 @@ export class HostScheduler {
     this.#interactiveUntilMs = this.#clock.monotonicMs() + INTERACTIVE_MS
   }
 
-  /** Says that a request may have come on a new connection. */
+  /** Says that a connection has been accepted, or that a request may have come on a new one. */
   markConnection(): void {
     this.#hasNewConnection = true
   }
