@@ -29,6 +29,7 @@ interface ListWatchOptions {
   readonly through: Through
   /** The last change from an earlier call of `watch`, so that the client gets only the rows that it lacks. */
   readonly follows?: ViewChange | undefined
+  readonly hasValue?: boolean
   readonly signal: AbortSignal
 }
 

@@ -119,8 +119,8 @@ class ListStream {
   }
 
   async #sendChanges({ through, sequence }: ListExtent, signal: AbortSignal): Promise<void> {
-    const { access, session } = this.#request
-    for await (const change of this.#prepared.watch({ through, follows: this.#lastChange, signal })) {
+    const { access, session, hasValue } = this.#request
+    for await (const change of this.#prepared.watch({ through, follows: this.#lastChange, hasValue, signal })) {
       await access.expectValid()
       this.#sender.add(change, sequence)
       this.#lastChange = change

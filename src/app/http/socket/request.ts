@@ -87,6 +87,11 @@ export class SocketRequest {
     onAbort(this.signal, stop)
   }
 
+  /** Whether the page still shows the value of an earlier watch. Any update replaces or clears that. */
+  get hasValue(): boolean {
+    return this.message.hasValue === true && this.updates === 0
+  }
+
   push({ body, isReset, error }: Update): void {
     if (this.signal.aborted) return
     this.updates++

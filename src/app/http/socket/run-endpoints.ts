@@ -104,7 +104,7 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
     // The run has no value yet, but the page still shows one, from an earlier run or from before a restore. Act as if
     // there were a successor, which makes the page drop its value and ask again.
-    if (!hasChanged && request.updates === 0 && request.message.hasValue === true) return sendRunEnded(request)
+    if (!hasChanged && request.hasValue) return sendRunEnded(request)
     if (!hasChanged) continue
     request.hold(sizeOf(value, Number.POSITIVE_INFINITY))
     await request.untilWritable()

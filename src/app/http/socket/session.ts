@@ -272,7 +272,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     const { message, access, signal } = request
     try {
       if (endpoint.isChange) await this.#awaitPredecessor(message)
-      const isHandshake = message.hasValue === true && endpoint.op.startsWith('watch')
+      const isHandshake = request.hasValue && endpoint.op.startsWith('watch')
       await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller, isHandshake })
       signal.throwIfAborted()
       await access.admit()

@@ -21,9 +21,7 @@ export async function sendChanges(
   target: WatchTarget,
   { hasJustArrived = false } = {},
 ): Promise<void> {
-  const { app, access, message, session, signal } = request
-  // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
-  const hasValue = message.hasValue === true && request.updates === 0
+  const { app, access, hasValue, session, signal } = request
   const isAdmitted = session.presence.holds(request)
   const options = { ...target, caller: access.caller, visitor: access.visitor, hasValue, isAdmitted, signal }
   const sender = new EditSender(request, target.isLive)

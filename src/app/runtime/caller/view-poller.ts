@@ -29,6 +29,8 @@ import { ViewChange } from './view-change.js'
 const UNKNOWN_FEED = 'unknown'
 /** How long a watcher that has a value waits, if the entity's new host has no room for its feed. */
 const REFUSED_RETRY_MS = 1_000
+/** A page that moves in a deploy waits behind all the watches that the new host takes over. A retry would add to them. */
+const RESUME_TIMEOUT_MS = 60_000
 const DONE = { done: true, value: undefined } as const
 
 export interface WatchTarget
@@ -47,7 +49,7 @@ export interface ViewWatchOptions extends WatchTarget {
   readonly from?: number | undefined
   /** How long the first value of a durable view may take. By default, the app's timeout. */
   readonly timeoutMs?: number
-  /** Whether the watcher shows a live value from an earlier watch. If so, it is told if the entity has been deleted. */
+  /** Whether the watcher shows a value from an earlier watch. If so, a live view tells if the entity has been deleted. */
   readonly hasValue?: boolean
   /** The last change from an earlier watch of the same list. The first change of this watch may then build on it. */
   readonly follows?: ViewChange | undefined
@@ -79,9 +81,9 @@ function firstPollOf(deps: ViewPollerDeps, options: ViewWatchOptions) {
   const checked = checkedArgs && { checkedArgs }
   const target: Omit<WatchRequest, 'cursors'> = { op: 'watch', type, id, view, args, isLive, ...list, ...checked }
   const cursor = firstCursorOf(options)
+  const timeoutMs = Math.max(options.timeoutMs ?? deps.timeoutMs, options.hasValue ? RESUME_TIMEOUT_MS : 0)
   // A live view has no value until a caller is present in the entity, which may take any time.
-  const timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
-  return { target, cursor, timeoutMs }
+  return { target, cursor, timeoutMs: isLive ? null : timeoutMs }
 }
 
 /**

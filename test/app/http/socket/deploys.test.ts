@@ -1,7 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { entity, expose } from '../../../../src/app/index.js'
+import { entity, expose, exposeList } from '../../../../src/app/index.js'
 import { HostScheduler } from '../../../../src/app/runtime/base/host-scheduler.js'
-import type { Client } from '../../../../src/browser/index.js'
+import { Router } from '../../../../src/app/runtime/routing/router.js'
+import type { Client, ClientError } from '../../../../src/browser/index.js'
 import { scenario, upTo } from '../../runtime/entities/fixtures.js'
 import { SocketWorld, withSockets } from './fixtures.js'
 
@@ -71,3 +72,42 @@ it('an overloaded server refuses the watch of a new page, but not that of a page
     await world.sleep(500)
     expect({ moving, arriving }).toEqual({ moving: ['value', 'value'], arriving: ['OVERLOADED'] })
   }))
+
+it('a page that moves waits for a slow host, whereas a new page is told of the timeout', () => {
+  const Inbox = entity(
+    'inbox',
+    { shards: 1, initialState: () => ({ user: 'ann' }), events: {}, indexes: { byUser: { on: ['user'] } } },
+    { createdBy: 'any', commands: {}, views: { user: ({ user }) => user } },
+  )
+  const exposures = [
+    expose(Inbox, { views: ['user'], authorize: 'everybody' }),
+    exposeList(Inbox, 'byUser', { name: 'mine', prefix: () => ['ann'], authorize: 'everybody' }),
+  ] as const
+  return scenario({ modules: [Inbox] }, async (fixture) => {
+    const world = new SocketWorld(fixture, { expose: exposures })
+    const openPage = () => {
+      const client = world.connect() as unknown as Client<{ expose: typeof exposures }>
+      const seen: string[] = []
+      const onError = ({ code }: ClientError) => seen.push(code)
+      client.entity('inbox', 'a').watch('user', () => seen.push('view'), { onError })
+      client.lists('inbox').watch('mine', () => seen.push('list'), { onError })
+      return seen
+    }
+    await world.startServer()
+    const moving = openPage()
+    await world.sleep(5_000)
+    const caughtUp = world.sleep(40_000)
+    const { send } = Router.prototype
+    const delay = vi.spyOn(Router.prototype, 'send').mockImplementation(function (this: Router, ...args) {
+      void caughtUp.then(() => send.apply(this, args))
+      return true
+    })
+    onTestFinished(() => delay.mockRestore())
+    await world.deploy()
+    const arriving = openPage()
+    await world.sleep(45_000)
+    expect(moving.sort()).toEqual(['list', 'list', 'view', 'view'])
+    expect(arriving).toContain('DEADLINE_EXCEEDED')
+    await world.close()
+  })
+})
