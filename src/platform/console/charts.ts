@@ -76,9 +76,9 @@ export function nodeCharts(nodes: readonly NodeReport[]): Chart[] {
   }
   const lockAges = reports.map(({ id, oldestLock }) => [`n${id}`, (oldestLock?.ageMs ?? 0) / 1_000] as const)
   return [
-    { title: 'Throughput', unit: 'requests per second', ...rate('reads', 'writes') },
-    { title: 'Latency', unit: 'milliseconds per request', ...latency },
-    { title: 'Errors', unit: 'failed requests per second', ...rate('errors') },
+    { title: 'Throughput', unit: 'store requests per second', ...rate('reads', 'writes') },
+    { title: 'Latency', unit: 'milliseconds per store request', ...latency },
+    { title: 'Errors', unit: 'failed store requests per second', ...rate('errors') },
     gauge('Disk', 'GiB free, by node', freeSpace),
     { title: 'Conflicts', unit: 'transaction conflicts per second', ...conflicts },
     gauge('Oldest lock', 'seconds held by a transaction, by node', lockAges),

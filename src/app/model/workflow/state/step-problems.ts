@@ -39,6 +39,6 @@ export function noWorkerMessage({ spec }: ActionStep): string {
   if (version !== undefined)
     return `no host has version ${version} of the graph ${graph} with an output schema; the run continues once a host lists that`
   if (spec.type !== 'task')
-    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, reachable and not suspended. The run's history has the reason`
+    return `no host accepts messages for ${spec.target}; the run continues once it is hosted and reachable, and neither overloaded nor suspended. The run's history has the reason`
   return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`
 }
