@@ -4,11 +4,23 @@ import { encodeLargeValue } from '../../../../client/data/values.js'
 /** Hashes a value that an access rule has read. A parsed value need not be storable, so it may have methods. */
 export function checkedHashOf(value: unknown): string {
   try {
+    // Sorting would turn an instance, such as a URL, into a plain object without its private contents.
+    encodeLargeValue([value], 'msgpack')
     return hash('sha256', encodeLargeValue([withSortedKeys(value)], 'msgpack'), 'base64url')
   } catch {
-    const json = JSON.stringify([value], (_, each) => (typeof each === 'bigint' ? `${each}n` : each))
-    return hash('sha256', json, 'base64url')
+    return hash('sha256', jsonOf(value), 'base64url')
   }
+}
+
+/** Unlike plain JSON, this shows the items of collections, and takes bigints and cycles. */
+function jsonOf(value: unknown): string {
+  const positions = new Map<object, number>()
+  return JSON.stringify([value], (_, each) => {
+    if (typeof each !== 'object' || each === null) return typeof each === 'bigint' ? `${each}n` : each
+    if (positions.has(each)) return { sameAs: positions.get(each) }
+    positions.set(each, positions.size)
+    return each instanceof Map || each instanceof Set || each instanceof URLSearchParams ? [...each] : each
+  })
 }
 
 export function withSortedKeys(value: unknown): unknown {

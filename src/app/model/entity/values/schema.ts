@@ -8,7 +8,9 @@ import {
   type StandardResult,
   ValidationError,
 } from '../../../../common/base/schema.js'
+import { RejectedError } from '../calls/outcome.js'
 import { protectPrototypes } from '../isolation/built-ins.js'
+import { checkedHashOf } from './checked-hash.js'
 import { decodeArguments, expectSynchronous } from './values.js'
 
 export interface EncodedArguments {
@@ -17,9 +19,6 @@ export interface EncodedArguments {
   /** The hash of what an access rule has read, if a schema has hidden a part of the arguments from it. */
   readonly checkedArgs?: string | undefined
 }
-
-import { RejectedError } from '../calls/outcome.js'
-import { checkedHashOf } from './checked-hash.js'
 
 /**
  * Returns the value as the schema has parsed it, or unchanged if there is no schema.
