@@ -55,7 +55,6 @@ export async function printNewFiles(
   terminal.note(`new in this release, besides code: ${printable(names.join(', '))}\n`)
 }
 
-/** Bundles a file and deploys it. */
 export async function deployFile(
   deployment: DeployContext,
   file: string,

@@ -82,7 +82,6 @@ export type StartSettings = {
 
 export const settingNames = Object.keys(settings) as readonly (keyof Settings)[]
 
-/** The environment variable of a setting. */
 export function variableOf(setting: string): string {
   return `HOLDFAST_${setting.toUpperCase().replaceAll('-', '_')}`
 }

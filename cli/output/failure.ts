@@ -55,7 +55,6 @@ function errorToJson(error: HoldfastError): Record<string, unknown> {
   return { code, message, mayHaveBeenApplied, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) }
 }
 
-/** Whether this is an error of the operating system. */
 function isSystemError(error: unknown): error is Error {
   return error instanceof Error && 'syscall' in error
 }

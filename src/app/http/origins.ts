@@ -88,7 +88,6 @@ export class OriginPolicy {
   }
 }
 
-/** Validates the options `publicOrigins` and `cors`. */
 export function expectOrigins({ publicOrigins = [], cors = { origins: [] } }: HttpHandlerOptions): void {
   expectOptions(cors, {
     origins: 'an array of strings',

@@ -1,7 +1,4 @@
-/**
- * Serves a value that a workflow has published with `ctx.publish`, once or as server-sent events. `access.admit`
- * authenticates the caller, and `exchange.admit` checks that the server has memory for the response.
- */
+/** Serves a value that a workflow has published with `ctx.publish`, once or as server-sent events. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { createValueFormatter, END_ID, sendEvents } from './event-stream.js'
 import { authorizedRun } from './operations.js'

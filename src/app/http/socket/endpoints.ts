@@ -26,7 +26,6 @@ export function endpointKey({ op, type, name }: Pick<RequestFields, 'op' | 'type
   return JSON.stringify([op, type, name])
 }
 
-/** Returns the endpoints of all exposures, by their keys. */
 export function endpointTable(exposures: readonly Exposure[]): Map<string, Endpoint> {
   const table = new Map<string, Endpoint>()
   for (const endpoint of exposures.flatMap(endpointsOf)) {

@@ -28,10 +28,7 @@ export interface RequestHost {
 
 /**
  * One open request of a socket. It may push any number of updates before its reply. The client may replace its body
- * with `set` messages while it is open.
- *
- * A request with an effect, such as a command, is a change. The client's next change runs only once this one has an
- * outcome: a final result, which a retry would get too. Without one it is refused, and the client resends both.
+ * with `set` messages while it is open. change-order.ts explains changes and their outcomes.
  */
 export class SocketRequest {
   readonly session: RequestHost

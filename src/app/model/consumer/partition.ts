@@ -4,8 +4,7 @@
  * Each partition is a built-in entity, alone in its own shard, whose state has its offset. The new offset and the
  * handler's rows and messages are therefore written in one fenced commit, which makes them exactly-once.
  *
- * A dead-lettered commit is copied to a row and retried later, while the later commits of its entity queue behind it. A
- * commit is *missed* if it was deleted before the consumer read it.
+ * A dead-lettered commit is copied to a row and retried later, while the later commits of its entity queue behind it.
  */
 import { expectArgument } from '../../../common/base/arguments.js'
 import { RejectedError } from '../entity/calls/outcome.js'

@@ -25,7 +25,6 @@ export async function* listEntities(
   yield* entityIds(context.db, stored, options.suspended ? 'suspended' : 'all', options.after)
 }
 
-/** Implements `App.rebuildEntity`. */
 export async function rebuildEntity(context: AppContext, { type, id }: EntityAddress, options: RebuildEntityOptions) {
   expectOptions(options, { from: 'a positive integer or undefined', dryRun: 'true or false or undefined' })
   const { from = null, dryRun = false } = options
@@ -55,7 +54,6 @@ export function entityRestorer(context: AppContext): EntityRestorer {
   }
 }
 
-/** Implements `App.deleteEntity`. */
 export async function deleteEntity(context: AppContext, { type, id }: EntityAddress): Promise<boolean> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail, suspension } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })

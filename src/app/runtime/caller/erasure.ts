@@ -11,7 +11,6 @@ import { type AppContext, requestRepair, requireEntityType } from './built-in.js
 
 const POLL_BACKOFF = { initialMs: 20, maxMs: 500 }
 
-/** Implements `App.eraseHistory`. */
 export async function eraseHistory(context: AppContext, { type, id }: EntityAddress): Promise<void> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })

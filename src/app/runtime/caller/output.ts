@@ -1,9 +1,8 @@
 /**
  * Reads a run's output.
  *
- * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. Users get it
- * as text that also has the run's `startedAt`, which tells the run from a later one with the same id. The run's owner
- * replies with stored rows of segments.
+ * Users get an event's position as text that also has the run's `startedAt`, which tells the run from a later one with
+ * the same id. The run's owner replies with stored rows of segments.
  */
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'

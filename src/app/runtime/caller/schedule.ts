@@ -11,7 +11,6 @@ import { type AppContext, callBuiltIn } from './built-in.js'
 /** Long enough for the scheduler to move away from a host that has crashed. */
 const REGISTER_TIMEOUT_MS = 30_000
 
-/** Implements `app.schedule`. */
 export function scheduleHandle(context: AppContext, schedule: Schedule | string): ScheduleHandle {
   const { db, directory } = context
   const name = typeof schedule === 'string' ? schedule : schedule?.name

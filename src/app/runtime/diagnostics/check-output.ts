@@ -10,9 +10,7 @@ import type { RunState } from '../../model/workflow/state/run.js'
 /**
  * Verifies the output of one shard's workflow runs, as a part of `check`.
  *
- * Each event has a position, `[revision, offset]`, where the offset counts the events since that commit of the run. A
- * row holds segments of consecutive events, and its key has the position of its last event. Rows arrive newest first,
- * and before the logs of their runs.
+ * Rows arrive newest first, and before the logs of their runs.
  */
 export class OutputCheck {
   /** By run id, the newest revision of its stream, and the earliest position that has been seen. */

@@ -249,7 +249,6 @@ class AppImpl implements App {
     return this.#closed !== null || this.#hostingStopped !== null
   }
 
-  /** Returns the tasks of all of the app's workers. */
   workerTaskIds(): string[] {
     return [...new Set([...this.#router.directory.workers.values()].flatMap(({ taskIds }) => taskIds))]
   }

@@ -204,7 +204,6 @@ export async function withScheduler(
   return isNeeded ? new Map(definitions).set(scheduler.type, scheduler) : definitions
 }
 
-/** Returns the row that registers a definition. */
 export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
   const { category, shards, schemaVersion } = definition
   const migrations = [...definition.migrations.keys()].map(Number)

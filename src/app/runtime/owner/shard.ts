@@ -236,16 +236,12 @@ export class Shard implements ParentShard {
     this.host.load.viewBytes += bytes
   }
 
-  /**
-   * Calls `action` once the store has confirmed that this host still owned the shard at some point after this call. If
-   * a batch is waiting to be sent, its commit will prove that, so no extra read is needed.
-   */
+  /** If a batch is waiting to be sent, its commit will prove the ownership, so no extra read is needed. */
   confirmOwnership(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
     else this.host.ownership.confirm(this, action)
   }
 
-  /** Like `confirmOwnership`, but also waits until all transitions so far are committed. */
   afterConfirmedCommit(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
     else this.confirmOwnership(() => this.commits.afterCommit(action))

@@ -2,8 +2,7 @@
  * Reads the journals of workflow functions. Their rows never change, so any process may read them.
  *
  * A journal is a list of entries, several to a row. Most entries are turns. The others are withdrawals, which take
- * earlier turns back, as when a run is restarted. An outcome is spilled if its turn lacks the value or the full error,
- * because that is stored elsewhere.
+ * earlier turns back, as when a run is restarted.
  */
 
 import type { Reader } from '../../../client/transactions/types.js'

@@ -1,10 +1,4 @@
-/**
- * Turns the transitions of an entity into rows.
- *
- * Messages that do not fit into a snapshot go into overflow rows. The shard has two indexes by time. The timer index
- * tells a new owner when an entity has work due, rounded down to a period. The retention index tells the log cleaner
- * when an entity has commits that expire.
- */
+/** Turns the transitions of an entity into rows, including its entries in the shard's timer and retention indexes. */
 
 import type { EntityDefinition } from '../definition.js'
 import type { AppLimits } from '../limits.js'

@@ -1,11 +1,6 @@
 /**
- * Computes the edits of a view. They are JSON text, which a server passes on to its sockets without reading it. An edit
- * addresses the *parts* (items or values) of a container by position:
- * - Anything but an array is the new value, and `["=", array]` is a new array.
- * - `[position, edit, …]` edits some parts.
- * - `["r", pieces, position, edit, …]` first rearranges the parts. Two numbers in `pieces` copy a run of old parts
- *   (position and count), and an array holds new ones.
- * - `["s", start, deleteCount, inserted, …]` splices a string or bytes.
+ * Computes the edits of a view. They are JSON text, which a server passes on to its sockets without reading it.
+ * apply-edit.ts describes their format.
  */
 import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
 import { isEqualValue } from '../values/equality.js'

@@ -13,8 +13,7 @@ const NO_QUEUES = new MessageQueues()
  * index. A new owner scans that index to find entities with pending work. All of this can be rebuilt from the log
  * without running user code.
  *
- * The index is coarse: its times are rounded down to a period. Messages that do not fit into a snapshot are stored in
- * overflow rows.
+ * The index is coarse: its times are rounded down to a period.
  */
 export class PendingWork {
   /** The time of the entity's timer index entry, or null if it has none. */

@@ -35,7 +35,6 @@ export function parseTimerName(name: string): { readonly handler: string; readon
   return at === -1 ? { handler: name, key: '' } : { handler: name.slice(0, at), key: name.slice(at + 1) }
 }
 
-/** Returns whether a timer handler may have this name. */
 export function isTimerHandlerName(name: string): boolean {
   return name !== '' && !name.includes(KEY_SEPARATOR)
 }

@@ -87,7 +87,6 @@ export function reducerFor(definition: EntityDefinition, [name, data]: StoredEve
   return (state) => runReducer(reducer, state, data)
 }
 
-/** Converts a state from `fromVersion` to the definition's version. */
 export function migrate(definition: EntityDefinition, state: unknown, fromVersion: number): unknown {
   let result = state
   for (let version = fromVersion; version < definition.schemaVersion; version++) {

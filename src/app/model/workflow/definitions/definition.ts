@@ -110,7 +110,6 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   readonly runLimits: readonly LimitSpec[] | undefined
   /** Lets the host hand a large input, which it has loaded beforehand, to the synchronous command `start`. */
   readonly largeStarts: LargeStarts
-  /** The versions that the host lists. */
   readonly hostedVersions: readonly number[]
   /** Keeps idempotency keys apart from other clusters' keys. A host sets it when it registers the workflow. */
   readonly salt?: string

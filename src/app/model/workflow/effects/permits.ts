@@ -88,7 +88,6 @@ export function permitGranted(ctx: RunContext, { tag, grant }: FieldsOf<typeof h
   return true
 }
 
-/** Handles a limiter's response to one of the run's messages. */
 export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMessage, outcome: Outcome): void {
   const { tag } = limiterCommands[name as keyof typeof limiterCommands].parse(args)
   const permit = findPermit(ctx, tag)

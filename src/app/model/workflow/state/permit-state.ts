@@ -59,7 +59,6 @@ export function waitersOf(run: RunState): Holder[] {
     .map(({ number }) => number)
 }
 
-/** Returns the ids of all limits that a run or its steps are waiting for. */
 export function awaitedLimitsOf(run: RunState): string[] {
   return [...new Set(waitersOf(run).flatMap((step) => nextLimitOf(run, step)?.id ?? []))]
 }

@@ -1,9 +1,4 @@
-/**
- * Reads and trims the stored rows of a run's output.
- *
- * The position of an event is `[revision, offset]`: a commit of the run, and a count of the events since. A row is
- * keyed by the position of its last event, and holds segments, each of which has consecutive events of one step.
- */
+/** Reads and trims the stored rows of a run's output, which output-rows.ts describes. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey, RowKey } from '../../../model/entity/rows.js'
 import {

@@ -21,12 +21,8 @@ export interface OutputRow {
  * The end of one run's output, in the memory of the run's owner. It gives new events their positions, and keeps the
  * newest rows for readers. Some of those may not be committed yet.
  *
- * An `OutputContent` is one event, or several consecutive chunks of one step. Once it has a position, it is a
- * `Segment`. A row holds one or more segments.
- *
- * A position is `[revision, offset]`: a commit of the run, and a count of the events since. A row is keyed by the
- * position of its last event. Each append writes one row. That row often holds just a few words, so its key takes more
- * space than its value. To save that space, such *loose* rows are merged into one once there are enough of them.
+ * Each append writes one row. That row often holds just a few words, so its key takes more space than its value. To
+ * save that space, such *loose* rows are merged into one once there are enough of them.
  */
 export class OutputTail {
   /** All events after this position are in memory. */

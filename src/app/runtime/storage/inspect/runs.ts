@@ -3,8 +3,7 @@
  * a host nor the user's code is needed to load it.
  *
  * `RunGraph` shows the steps of both graphs and workflow functions. A function's finished steps leave the run's state,
- * and are then only in its journal, which is stored in separate rows. Each `continueAsNew` starts a new round with a
- * new journal, and old ones are erased.
+ * and are then only in its journal, which is stored in separate rows. The journals of old rounds are erased.
  *
  * For searching, each shard of a workflow has an index of its runs by status and time. The shard record counts the runs
  * of each status, and buffers the newest index entries until they are written as rows.

@@ -14,7 +14,6 @@ export async function readSchedules(db: Holdfast, app: string): Promise<Schedule
   return [...(await readSchedulerState(db, app)).schedules.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Loads the state of the scheduler. */
 export async function readSchedulerState(db: Holdfast, app: string): Promise<SchedulerState> {
   const key: EntityKey = { shard: { app, type: SCHEDULER.type, number: 0 }, id: SCHEDULER.id }
   return new EntityMachine(scheduler, key, (await readTail(db, key)).tail, appLimits).state as SchedulerState

@@ -1,9 +1,8 @@
 /**
  * Reads and writes the large values of workflow runs. It keeps them encoded, so that only user code pays for decoding.
  *
- * A value that is too large for a run's state is stored in a bucket, and the run holds a reference to it. The value's key
- * is the scope of the run that made it, followed by a hash of the content. Every scope begins with the workflow and id of
- * the root run. A run may read only values under its own root, so that a forged reference cannot reveal another run's data.
+ * Every scope begins with the workflow and id of the root run. A run may read only values under its own root, so that a
+ * forged reference cannot reveal another run's data.
  */
 import { Buffer } from 'node:buffer'
 import type { Bucket } from '../../../../client/buckets/types.js'

@@ -111,7 +111,6 @@ function differenceInEndedSteps(recorded: JournalTurn, replayed: JournalTurn): s
   )
 }
 
-/** Returns the steps of `turn` that `other` lacks. */
 function stepsNotIn(other: JournalTurn, turn: JournalTurn): JournalStep[] {
   const known = new Set(other.steps.map(identityOf))
   return turn.steps.filter((step) => !known.has(identityOf(step)))
