@@ -1,7 +1,6 @@
 /** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
 
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
-import { readApps } from '../../app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { COPY_VERSION } from '../../common/base/brand.js'
@@ -12,7 +11,7 @@ import { explainPartition, explainWrongCertificate } from './reachability.js'
 import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
-import { hasDeployment, readAppRows } from './spec.js'
+import { readAppRows } from './spec.js'
 import type { AppStatus, DeployContext } from './types.js'
 
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
@@ -36,13 +35,6 @@ export async function readLiveRegistrations(
   const registrations = await readRegistrations(db, apps)
   const runners = await Promise.all(registrations.map((each) => withHeartbeat(db, each, apps)))
   return runners.filter((each) => each !== null).filter(({ version }) => nowMs - versionMs(version) < RUNNER_LISTED_MS)
-}
-
-/** Lists the names of the apps that runners manage. */
-export async function readDeployedApps(db: Holdfast): Promise<string[]> {
-  const apps = await readApps(db)
-  const areDeployed = await Promise.all(apps.map((app) => hasDeployment({ db, app })))
-  return apps.filter((_, at) => areDeployed[at])
 }
 
 /**

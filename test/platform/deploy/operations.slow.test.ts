@@ -3,7 +3,7 @@ import { entity, fn, graph, task } from '../../../src/app/index.js'
 import { manifestOf } from '../../../src/platform/deploy/manifest.js'
 import { deploy, rollback, setStopped, updateEnv } from '../../../src/platform/deploy/operations.js'
 import { deleteRelease, listReleases, releasesToKeep } from '../../../src/platform/deploy/releases.js'
-import { readDeployedApps } from '../../../src/platform/deploy/status.js'
+import { hasDeployment } from '../../../src/platform/deploy/spec.js'
 import { DEFECTS, withDefect } from '../../sim/serverless/failing.js'
 import { Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, withRunner } from '../../sim/serverless/platform.js'
@@ -37,7 +37,8 @@ describe('a deploy', () => {
       async (platform, machine) => {
         await deploy(platform.context(), platform.bundle(exporting(cart()), 600_000))
         await expect(platform.deploy(exporting(cart()), { app: 'other' })).rejects.toThrow('`holdfast runner`')
-        expect(await readDeployedApps(platform.db)).toEqual([APP])
+        expect(await hasDeployment({ db: platform.db, app: APP })).toBe(true)
+        expect(await hasDeployment({ db: platform.db, app: 'other' })).toBe(false)
         await machine.close()
         expect(await platform.status()).toMatchObject({ state: 'no runner', hosts: [] })
       },
