@@ -14,17 +14,15 @@ import type { StepState } from '../../app/model/workflow/state/step.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { readRun, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
 import type { Manifest } from './manifest.js'
-import type { ActivateOptions, DeployContext } from './types.js'
+import type { ActivateOptions, AppStore } from './types.js'
 
 const RUNS_CHECKED_MAX = 5_000
 const CONCURRENT_READS = 64
 
-interface OpenRun {
+export interface OpenRun {
   readonly workflow: StoredEntityType
   readonly id: string
 }
-
-type AppStore = Pick<DeployContext, 'db' | 'app'>
 
 /** Returns why replacing `active` with `next` would strand open runs, or null if it would not. */
 export async function strandedRunsProblem(

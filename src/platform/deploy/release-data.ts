@@ -12,7 +12,7 @@ import { deployKeys, parseCodeKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { corruptRelease, decodeIndex, type IndexedFile } from './file-index.js'
 import { readSpec } from './spec.js'
-import type { Bundle, DeployContext } from './types.js'
+import type { AppStore, Bundle } from './types.js'
 
 const PART_BYTES = 512 * 1024
 const LIST_PAGE_CHUNKS = 5_000
@@ -20,7 +20,6 @@ const LIST_PAGE_CHUNKS = 5_000
 const BATCH_CHUNKS = 500
 const BATCH_BYTES = 2 * 2 ** 20
 
-type AppStore = Pick<DeployContext, 'db' | 'app'>
 type ListPage = readonly (readonly [hash: string, owner: number])[]
 
 /** Returns the stored form of each of the given chunks. */

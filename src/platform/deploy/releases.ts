@@ -12,11 +12,10 @@ import { sweepReleaseData } from './release-data.js'
 import { isManifestRow, isReleaseRow } from './row-shapes.js'
 import type { ManifestRow, ReleaseRow } from './rows.js'
 import { readSpec, updateSpec } from './spec.js'
-import type { DeployContext, ReleaseInfo } from './types.js'
+import type { AppStore, DeployContext, ReleaseInfo } from './types.js'
 
 const RELEASES_KEPT = 20
 
-type AppStore = Pick<DeployContext, 'db' | 'app'>
 /** Manifests by release, most recently active first. */
 export type Manifests = ReadonlyMap<number, Manifest>
 

@@ -28,8 +28,9 @@ import { findMissingKey, findMissingKeyAfterMigration } from '../../app/runtime/
 import { callFor, replay } from '../../app/runtime/worker/functions/replay.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
+import type { OpenRun } from './pinned-versions.js'
 import type { DivergedRun, ReplayReport, ReplayRequest } from './rows.js'
-import type { DeployContext } from './types.js'
+import type { AppStore } from './types.js'
 
 /** No replay goes on after this time. The runs that are left then count as not checked. */
 export const REPLAY_TIME_MS_MAX = 15_000
@@ -46,13 +47,8 @@ const DIFFERENCE_LENGTH_MAX = 500
 const GONE_CODES: readonly string[] = ['NOT_FOUND', 'DATA_LOSS']
 const OUT_OF_TIME = new Error('the time for replays is used up')
 
-interface Context extends Pick<DeployContext, 'db' | 'app'> {
+interface Context extends AppStore {
   readonly clock: Pick<Clock, 'defer' | 'monotonicMs'>
-}
-
-interface OpenRun {
-  readonly workflow: StoredEntityType
-  readonly id: string
 }
 
 export function hasFunctions(modules: readonly object[]): boolean {

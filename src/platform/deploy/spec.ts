@@ -7,9 +7,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { applyRollback } from './failure.js'
 import { isPlan, isSpec } from './row-shapes.js'
 import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan } from './rows.js'
-import type { DeployContext } from './types.js'
-
-type AppStore = Pick<DeployContext, 'db' | 'app'>
+import type { AppStore, DeployContext } from './types.js'
 
 /**
  * Reads the desired state of an app, with an automatic rollback applied, and its plan.

@@ -12,7 +12,7 @@ import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
 import { readAppRows } from './spec.js'
-import type { AppStatus, DeployContext } from './types.js'
+import type { AppStatus, AppStore } from './types.js'
 
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
 const RUNNER_LISTED_MS = 10_000
@@ -139,11 +139,7 @@ async function plannedState(
  * An earlier release is started for the tasks that only it has, and may no longer load after an upgrade of the runners.
  * Its code cannot be fixed, and a rollback to it would stop the whole app. Returns null for any other release.
  */
-async function adviceOnTaskProvider(
-  store: Pick<DeployContext, 'db' | 'app'>,
-  spec: AppSpec,
-  release: number,
-): Promise<string | null> {
+async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: number): Promise<string | null> {
   if (release === spec.release) return null
   const provided = taskProviders(await readManifests(store, spec.history)).get(release) ?? []
   const needed = (await readRequiredTasks(store)).filter((id) => provided.includes(id))

@@ -20,6 +20,8 @@ export interface DeployContext {
   readonly pollMs?: number
 }
 
+export type AppStore = Pick<DeployContext, 'db' | 'app'>
+
 /** The content of a release. Only the `Processes` port interprets `code` and `chunks`. */
 export interface Bundle extends ReleaseRow {
   readonly code: Uint8Array

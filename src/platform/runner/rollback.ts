@@ -3,7 +3,7 @@ import { outdatedReleaseProblem } from '../deploy/library-version.js'
 import type { Manifest } from '../deploy/manifest.js'
 import type { Manifests } from '../deploy/releases.js'
 import type { AppSpec, Plan, RolloutFailure } from '../deploy/rows.js'
-import type { DeployContext } from '../deploy/types.js'
+import type { AppStore } from '../deploy/types.js'
 import { fallbackOf } from './rollout.js'
 
 /** A host that was lost with its runner this recently may not have noticed yet, and may still claim a shard. */
@@ -15,8 +15,6 @@ interface FailedRollout {
   readonly failure: RolloutFailure
   readonly manifests: Manifests
 }
-
-type AppStore = Pick<DeployContext, 'db' | 'app'>
 
 /** Returns the plan that rolls a failed release back, or that says why this is not possible. */
 export async function planRollback(store: AppStore, failed: FailedRollout): Promise<Plan> {

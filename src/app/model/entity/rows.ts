@@ -79,6 +79,11 @@ export interface ShardKey {
 
 export type RowKey = readonly TupleElement[]
 
+export interface KeySpan {
+  readonly start: RowKey
+  readonly end: RowKey
+}
+
 /** Where an entity is stored. */
 export interface EntityKey {
   readonly shard: ShardKey

@@ -10,7 +10,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { expectName } from '../../model/entity/definition.js'
-import { type HostRow, keys, type RowKey } from '../../model/entity/rows.js'
+import { type HostRow, type KeySpan, keys, type RowKey } from '../../model/entity/rows.js'
 import { hostLabel } from '../../model/entity/shard/host-name.js'
 import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { IncarnationRow } from '../routing/app-incarnation.js'
@@ -19,11 +19,6 @@ import { HOST_EXPIRY_MS } from '../routing/failure-detector.js'
 
 const PAGE_ROWS = 400
 const PASSES_MAX = 10
-
-interface Span {
-  readonly start: RowKey
-  readonly end: RowKey
-}
 
 /**
  * Permanently deletes an app that you host yourself: its entities, runs, consumers, schedules and indexes. Keys, tables
@@ -82,7 +77,7 @@ export async function deleteAppRows(db: Holdfast, app: string): Promise<boolean>
  * Returns the span of the keys whose first element (their key group) is the tuple `group`, or begins with it. A group
  * that continues with a nested tuple is outside the span.
  */
-export function keyGroupsUnder(group: RowKey): Span {
+export function keyGroupsUnder(group: RowKey): KeySpan {
   return { start: [group], end: [[...group, []]] }
 }
 
@@ -96,7 +91,7 @@ interface Guard {
 }
 
 /** Deletes a span, except the guard's row, until a whole pass finds nothing. Returns whether it has deleted anything. */
-export async function deleteGuarded(db: Holdfast, span: Span, guard: Guard): Promise<boolean> {
+export async function deleteGuarded(db: Holdfast, span: KeySpan, guard: Guard): Promise<boolean> {
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     if ((await deleteOnce(db, span, guard)) === 0) return pass > 0
   }
@@ -106,7 +101,7 @@ export async function deleteGuarded(db: Holdfast, span: Span, guard: Guard): Pro
   )
 }
 
-async function deleteOnce(db: Holdfast, span: Span, guard: Guard): Promise<number> {
+async function deleteOnce(db: Holdfast, span: KeySpan, guard: Guard): Promise<number> {
   let count = 0
   for (let { start } = span; ; ) {
     const page: RowKey[] = []

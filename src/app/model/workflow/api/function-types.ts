@@ -108,7 +108,7 @@ export interface Step<T, Item = unknown> extends Promise<T> {
  * The options of `ctx.waitForSignal`.
  * @inline
  */
-interface WaitOptions {
+export interface WaitOptions {
   /**
    * How long to wait, or until when.
    * @defaultValue no limit

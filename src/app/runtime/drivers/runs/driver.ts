@@ -74,6 +74,7 @@ import { erasedIdsFor } from '../../owner/erasure/erased-ids.js'
 import type { Shard } from '../../owner/shard.js'
 import { encodeJobArguments } from '../../storage/values/run-values.js'
 import { DeadlockDetector } from '../limits/deadlock-detector.js'
+import { runOf } from '../loaded-run.js'
 import { ShardValues } from '../values/shard-values.js'
 import { storedJobName } from './blocked-jobs.js'
 import type { Dispatcher } from './dispatcher.js'
@@ -659,9 +660,4 @@ function fairnessKeyOf({ name, args }: Call): string {
  */
 function guardedRunOf(activation: Activation): RunState {
   return activation.guard.run(() => runOf(activation)!)
-}
-
-/** Returns the state of a loaded run, or undefined if no run has been started under this id. */
-function runOf({ machine }: Activation): RunState | undefined {
-  return (machine!.state as RunEntityState).run
 }

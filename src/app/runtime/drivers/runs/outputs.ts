@@ -22,6 +22,7 @@ import type { StepState, WorkerStep } from '../../../model/workflow/state/step.j
 import { DONE, failure, failureOf, type OutputRequest, type Respond, unavailable } from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
+import { runOf } from '../loaded-run.js'
 import { OutputReaders } from './output-readers.js'
 import { countChunks } from './output-store.js'
 import { OutputTail } from './output-tail.js'
@@ -221,8 +222,4 @@ function holderOf(run: RunState, report: JobReport, attempt: TaskAttempt | undef
 
 function isWriting(step: StepState | undefined): step is WorkerStep {
   return runsOnWorker(step) && step.status === 'running' && step.writer !== undefined
-}
-
-function runOf({ machine }: Activation): RunState | undefined {
-  return (machine!.state as RunEntityState).run
 }

@@ -6,7 +6,7 @@ import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { decodeResult } from '../../../model/workflow/effects/results.js'
 import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs/jobs.js'
 import { isLargeValue, type LargeValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
-import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import type { RunState } from '../../../model/workflow/state/run.js'
 import { isFinished } from '../../../model/workflow/state/run.js'
 import { sizeLimitError } from '../../../model/workflow/state/sizes.js'
 import { type Failure, failureOf, type Respond, type ResultChunk, unavailable } from '../../base/messages.js'
@@ -16,6 +16,7 @@ import type { HeldCalls } from '../../owner/driver.js'
 import { serveRequest } from '../../owner/requests.js'
 import type { Shard } from '../../owner/shard.js'
 import { type RunValues, toEncodedResult } from '../../storage/values/run-values.js'
+import { runOf } from '../loaded-run.js'
 import { Offloader } from './offloader.js'
 import { isLargeStart, prepareStart } from './prepare-start.js'
 
@@ -113,10 +114,6 @@ export class ShardValues {
       )
     }
   }
-}
-
-function runOf({ machine }: Activation): RunState | undefined {
-  return (machine!.state as RunEntityState).run
 }
 
 function chunkOf(result: LargeValue, bytes: Uint8Array, offset: number): ResultChunk {

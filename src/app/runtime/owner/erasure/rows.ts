@@ -7,6 +7,7 @@ import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
 import {
   type EntityKey,
+  type KeySpan,
   keys,
   parseIdempotencyRecordKey,
   parseRetentionKey,
@@ -29,9 +30,7 @@ export interface StoredRow {
   readonly version: number
 }
 
-interface Span {
-  readonly start: RowKey
-  readonly end: RowKey
+interface Span extends KeySpan {
   readonly reverse?: boolean
 }
 

@@ -26,6 +26,7 @@ import {
 import { isChange, type StoredCommit } from '../../../model/entity/log/commit.js'
 import {
   compareIds,
+  type KeySpan,
   keys,
   type RowKey,
   type ShardKey,
@@ -43,11 +44,6 @@ export const START_POSITION: ShardPosition = { after: 0, changes: 0 }
 const PAGE_ROWS = 1_000
 /** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
 const CURSOR_EXPIRED_CODES: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
-
-interface Span {
-  readonly start: RowKey
-  readonly end: RowKey
-}
 
 /** Where a scan or a store batch ends: at the version `upTo`, where the count of changes is `changesUpTo`, if known. */
 type Bound = Omit<NonNullable<ShardPosition['partial']>, keyof CommitId>
@@ -199,7 +195,7 @@ export class SourceReader {
   }
 
   /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
-  async *#scanSpan(shard: ShardKey, span: Span, start: ShardPosition, bound: Bound): AsyncGenerator<SourceItem[]> {
+  async *#scanSpan(shard: ShardKey, span: KeySpan, start: ShardPosition, bound: Bound): AsyncGenerator<SourceItem[]> {
     const { db, limits } = this.#ports
     for (let { end } = span, hasMore = true; hasMore; ) {
       const items: SourceItem[] = []
@@ -245,7 +241,7 @@ export class SourceReader {
 }
 
 /** Returns the spans that contain a shard's unconsumed commits, in the order of `compareCommits`. */
-function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: ShardChanges): Span[] {
+function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: ShardChanges): KeySpan[] {
   if (changed !== undefined) {
     return [...changed.firstRevisions]
       .sort(([a], [b]) => compareIds(b, a))
@@ -328,7 +324,7 @@ async function newWatchCursor(db: Holdfast, shards: readonly ShardKey[]): Promis
   throw new HoldfastError('INTERNAL', 'the watch ended without returning a cursor')
 }
 
-function spanOf(shards: readonly ShardKey[]): Span {
+function spanOf(shards: readonly ShardKey[]): KeySpan {
   const { app, type, number: first } = shards[0]!
   return {
     start: keys.shardRecord({ app, type, number: first }),

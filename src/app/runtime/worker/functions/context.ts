@@ -24,6 +24,7 @@ import type { CompensationOptions } from '../../../model/workflow/api/builder-ty
 import type {
   StepOptions,
   TransactionStepOptions,
+  WaitOptions,
   WorkflowContext,
 } from '../../../model/workflow/api/function-types.js'
 import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
@@ -87,11 +88,6 @@ const GETTERS = {
 }
 
 const TIMEOUT_OPTION_TYPES = { timeout: 'a duration or a Date or undefined' } as const
-
-interface WaitOptions {
-  readonly timeout?: Duration | Date
-  readonly question?: string
-}
 
 export interface ContextTarget extends StepTarget {
   readonly runId: string
