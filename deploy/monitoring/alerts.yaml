@@ -249,6 +249,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than 5% of the task's attempts fail.
+      # No duration is too long for every task, so this compares each task's mean with its own past.
+      - alert: HoldfastTasksSlow
+        expr: >-
+          (sum by (app, task) (rate(holdfast_host_task_seconds_sum[5m])) / sum by (app, task) (rate(holdfast_host_task_seconds_count[5m])) > 1)
+          > 3 * sum by (app, task) (rate(holdfast_host_task_seconds_sum[1d] offset 1h))
+          / sum by (app, task) (rate(holdfast_host_task_seconds_count[1d] offset 1h))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The task's attempts take {{ $value | humanizeDuration }}, over three times as long as usual. Check the service that it calls.
       - alert: HoldfastTaskBacklog
         expr: sum by (app, task) (holdfast_host_tasks_queued unless on (job, app) holdfast_host_paused == 1) > 1000
         for: 15m

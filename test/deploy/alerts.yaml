@@ -356,6 +356,18 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_host_task_seconds_sum{app="bad"}', values: 0+10x59 600+31x30 }
+      - { series: 'holdfast_host_task_seconds_count{app="bad"}', values: 0+10x90 }
+      - { series: 'holdfast_host_task_seconds_sum{app="good"}', values: 0+10x59 600+29x30 }
+      - { series: 'holdfast_host_task_seconds_count{app="good"}', values: 0+10x90 }
+      - { series: 'holdfast_host_task_seconds_sum{app="still-quick"}', values: 0+1x59 60+9x30 }
+      - { series: 'holdfast_host_task_seconds_count{app="still-quick"}', values: 0+10x90 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastTasksSlow",alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_host_tasks_queued{app="bad"}', values: 1001x30 }
       - { series: 'holdfast_host_tasks_queued{app="good"}', values: 1000x30 }
     promql_expr_test:

@@ -35,11 +35,11 @@ it('some process has every metric that the alerts and the dashboards name, and g
   ].join('\n')
   const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
   const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
-    ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket)?\b(\{[^}]*\})?/g),
+    ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket|_sum|_count)?\b(\{[^}]*\})?/g),
   ])
   expect(named.length).toBeGreaterThan(50)
-  for (const [selector, name, bucket, labels = ''] of named) {
-    expect(types.get(name!), selector).toMatch(bucket ? /histogram/ : /gauge|counter/)
+  for (const [selector, name, suffix, labels = ''] of named) {
+    expect(types.get(name!), selector).toMatch(suffix ? /histogram/ : /gauge|counter/)
     if (types.get(name!) !== 'gauge') continue
     for (const [label] of labels.matchAll(/\b(?!job)\w+="\w+"/g)) expect(page).toContain(`${name}{${label}}`)
   }
