@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BaseSequencer, parseCLI } from 'vitest/node'
 import { CompiledTests } from './tools/lib/compiled-tests.mjs'
-import { CONVENTIONS, findTestFiles, ISOLATED, LONGEST, selectTests, TIERS } from './tools/lib/tiers.mjs'
+import { ALONE, CONVENTIONS, findTestFiles, ISOLATED, LONGEST, selectTests, TIERS } from './tools/lib/tiers.mjs'
 
 const root = import.meta.dirname
 
@@ -50,7 +50,8 @@ const settings = {
 
 const shared = { ...settings, name: 'shared', include, exclude: [...exclude, CONVENTIONS, ...ISOLATED], isolate: false }
 const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], exclude, isolate: false }
-const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude }
+const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude: [...exclude, ALONE] }
+const alone = { ...settings, name: 'alone', include: [ALONE], exclude, sequence: { groupOrder: 1 } }
 
 // Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
 const spareWorkers = ['unit', 'default', 'regular'].includes(tier) ? 0 : 1
@@ -82,6 +83,7 @@ const projects = [
   { test: conventions, plugins: [compiledTests.loadPlugin(), compiledTests.watchPlugin(), reportOmissions] },
   { test: shared, plugins: [compiledTests.loadPlugin()] },
   ...(tier === 'unit' ? [] : [{ test: isolated, plugins: [compiledTests.loadPlugin()] }]),
+  ...(tier === 'full' ? [{ test: alone, plugins: [compiledTests.loadPlugin()] }] : []),
 ]
 
 export default defineConfig({

@@ -222,7 +222,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       await operator.run(section.block('user-prometheus'))
       const rows = [...section.text.matchAll(/^\| `(.+?)` \| `(.+)` \|$/gm)]
       const targets = Object.fromEntries(rows.map(([, job, list]) => [job!, list!.split('`, `')]))
-      const prometheus = await startPrometheus(machine.path('prometheus'), targets, machine.networkPrefix)
+      const prometheus = await startPrometheus(machine.path('prometheus'), targets, { prefix: machine.networkPrefix })
       onTestFinished(() => prometheus.close())
       const firing = () => expect.poll(prometheus.firing, { interval: 250 })
       await expect.poll(() => prometheus.query('up == 1', 'instance'), { interval: 250 }).toHaveLength(5)

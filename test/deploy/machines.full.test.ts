@@ -2,8 +2,8 @@
 // app. The tests are independent of each other, so `-t` can select any of them.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { allPacketsOf, FAULTS, type Fault, ROLLING_REBOOT, visitDuring } from './machines/faults.js'
-import { canBootMachines, LOGS } from './machines/rack.js'
-import { PUBLIC_CA, Site, step } from './machines/site.js'
+import { canBootMachines } from './machines/rack.js'
+import { LOGS, PUBLIC_CA, Site, step } from './machines/site.js'
 import type { Report } from './machines/visitors.js'
 
 const SETUP_TIMEOUT_MS = 1_800_000

@@ -12,38 +12,42 @@ export const hasPrometheus = spawnSync('prometheus', ['--version']).status === 0
  * Writes the shipped configuration and alerts into a folder that has the certificate `user-prometheus`, and returns the
  * path of the configuration. Only the targets and the waiting times differ: an alert fires after a second.
  */
-function writePrometheusConfig(folder: string): string {
+function writePrometheusConfig(folder: string, intervalMs: number): string {
   const alerts = readDeployFile('monitoring/alerts.yaml')
     .replaceAll(/for: \d+m/g, 'for: 1s')
+    .replaceAll('offset 1h', 'offset 90s')
     .replace('holdfast_backup_lag_seconds > 300', 'holdfast_backup_lag_seconds > 5')
   writeFileSync(join(folder, 'alerts.yaml'), alerts)
   const shipped = parse(readDeployFile('monitoring/prometheus.yaml'))
   const jobs = shipped.scrape_configs.map((job: { job_name: string }) => ({
     ...job,
-    scrape_interval: '1s',
+    scrape_interval: `${intervalMs}ms`,
     static_configs: [],
     dns_sd_configs: [],
     file_sd_configs: [{ files: [`${job.job_name}.json`] }],
   }))
   const file = join(folder, 'prometheus.yaml')
-  writeFileSync(file, JSON.stringify({ ...shipped, global: { evaluation_interval: '500ms' }, scrape_configs: jobs }))
+  writeFileSync(
+    file,
+    JSON.stringify({ ...shipped, global: { evaluation_interval: `${intervalMs / 2}ms` }, scrape_configs: jobs }),
+  )
   return file
 }
 
 /**
  * Starts a real Prometheus. `targets` has the addresses for each job, and `prefix` is a command that runs a program
- * where their names resolve.
+ * where their names resolve. `intervalMs` is the time between scrapes.
  */
 export async function startPrometheus(
   folder: string,
   targets: Readonly<Record<string, readonly string[]>>,
-  prefix: readonly string[] = [],
+  { prefix = [], intervalMs = 1_000 }: { prefix?: readonly string[]; intervalMs?: number } = {},
 ) {
   for (const [job, addresses] of Object.entries(targets))
     writeFileSync(join(folder, `${job}.json`), JSON.stringify([{ targets: addresses }]))
   const address = await freeAddress()
   const flags = [
-    `--config.file=${writePrometheusConfig(folder)}`,
+    `--config.file=${writePrometheusConfig(folder, intervalMs)}`,
     `--storage.tsdb.path=${join(folder, 'tsdb')}`,
     `--web.listen-address=${address}`,
   ]
@@ -56,6 +60,7 @@ export async function startPrometheus(
     return data.result.flatMap(({ metric }) => metric[label] ?? [])
   }
   return {
+    address,
     query,
     firing: () => query('ALERTS{alertstate="firing"}', 'alertname'),
     async close() {

@@ -83,6 +83,9 @@ export const LONGEST = [
   'test/app/http/help-desk.slow.test.ts',
 ]
 
+/** A file that overloads every core on purpose. It runs after all others, which it would disturb. */
+export const ALONE = 'test/deploy/launch-day.full.test.ts'
+
 /**
  * Files that get a process of their own. All others share one process per core, because loading the code and warming up
  * the JIT compiler takes longer than most files' tests.

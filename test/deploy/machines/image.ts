@@ -1,5 +1,5 @@
 // Prepares the disk from which all machines boot. They have no way to the internet, so all downloads happen here.
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../conventions/project.js'
@@ -57,5 +57,4 @@ export async function buildMachineImage(image: string): Promise<void> {
   const terminal = new Terminal({ cwd: work, env: { ...process.env, ...npm }, log: join(work, 'install.log') })
   await terminal.run(INSTALL_COMMAND)
   await terminal.run(`npm install --prefix shop ${sdk} zod@4`)
-  cpSync(join(root, 'test/deploy/machines/app.ts'), join(work, 'shop/app.ts'))
 }

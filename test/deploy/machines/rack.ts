@@ -2,13 +2,13 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, rmSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { basename, join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { root } from '../../conventions/project.js'
 import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
 import { Terminal } from '../lifecycle/terminal.js'
 
-/** The commands and the journal of every machine stay here until the next run. */
-export const LOGS = join(root, 'dist/machines-logs')
 /** Where the machines can read this checkout. */
 export const CHECKOUT = '/mnt/checkout'
 const ENV = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root' }
@@ -26,28 +26,31 @@ export class Rack {
   /** A command prefix that runs a program there. */
   readonly login: readonly string[]
   readonly folder: string
+  /** The commands and the journal of every machine stay in this folder until the next run. */
+  readonly logs: string
   readonly cgroup: string
   readonly #keeper: ChildProcess
   readonly #machines: Machine[] = []
 
-  private constructor(keeper: ChildProcess, folder: string) {
+  private constructor(keeper: ChildProcess, { folder, logs }: Pick<Rack, 'folder' | 'logs'>) {
     const namespaces = `/proc/${keeper.pid}/ns`
     const files = { net: 'net', mount: 'mnt', cgroup: 'cgroup', pid: 'pid_for_children' }
     this.#keeper = keeper
     this.folder = folder
+    this.logs = logs
     this.cgroup = `/sys/fs/cgroup/${basename(folder)}`
     this.login = ['nsenter', ...Object.entries(files).map(([kind, file]) => `--${kind}=${namespaces}/${file}`)]
-    this.terminal = new Terminal({ cwd: '/', env: ENV, log: join(LOGS, 'rack.log'), login: this.login })
+    this.terminal = new Terminal({ cwd: '/', env: ENV, log: join(logs, 'rack.log'), login: this.login })
   }
 
   /** The machines keep their disks in `folder`. */
-  static async create(folder: string): Promise<Rack> {
-    rmSync(LOGS, { recursive: true, force: true })
-    mkdirSync(LOGS)
+  static async create({ folder, logs }: Pick<Rack, 'folder' | 'logs'>): Promise<Rack> {
+    rmSync(logs, { recursive: true, force: true })
+    mkdirSync(logs)
     const command = [...PID_NAMESPACE_PREFIX, '--net', '--cgroup', 'bash', '-c', 'echo ready; cat; exit']
     const keeper = spawn('env', command, { stdio: ['pipe', 'pipe', 'inherit'] })
     await once(keeper.stdout, 'data')
-    const rack = new Rack(keeper, folder)
+    const rack = new Rack(keeper, { folder, logs })
     await rack.terminal.run(`
       mount -t tmpfs run /run
       umount --lazy /sys/fs/cgroup
@@ -93,7 +96,7 @@ export class Rack {
       for (const machine of this.#machines) {
         await machine.cutPower()
         const journal = `journalctl --directory ${machine.disk}/var/log/journal --output short-iso-precise`
-        await this.terminal.run(`${journal} > ${LOGS}/${machine.name}-journal.log`)
+        await this.terminal.run(`${journal} > ${this.logs}/${machine.name}-journal.log`)
       }
       await this.terminal.run(`find ${this.cgroup} -depth -type d -delete`)
     } finally {
@@ -123,7 +126,7 @@ export class Machine {
     this.#findInit = `pgrep --exact --parent $(cat /run/${name}.pid) systemd`
     const enter = `init=$(${this.#findInit}) && exec nsenter --all --target $init env --chdir=/root "$@"`
     this.login = [...rack.login, 'sh', '-c', enter, name]
-    this.#terminal = new Terminal({ cwd: '/', env: ENV, log: join(LOGS, `${name}.log`), login: this.login })
+    this.#terminal = new Terminal({ cwd: '/', env: ENV, log: join(rack.logs, `${name}.log`), login: this.login })
   }
 
   /** Runs a script as root, and returns its output. Exported variables last. */
@@ -136,6 +139,20 @@ export class Machine {
     await this.#rack.terminal.run(`ip netns exec ${this.name} nft '${commands.join('; ')}'`)
   }
 
+  /** Makes a loopback address of the machine reachable under the same address here, as `ssh -L` would. */
+  async forward(address: string): Promise<void> {
+    const [host, port] = address.split(':')
+    const relay = `exec 3<> /dev/tcp/${host}/${port}; cat <&0 >&3 & cat <&3`
+    const server = createServer((socket) => {
+      const child = spawn('env', [...this.login, 'bash', '-c', relay], { env: ENV, stdio: ['pipe', 'pipe', 'ignore'] })
+      // An error closes the socket, which tells the client.
+      pipeline(socket, child.stdin, () => {})
+      pipeline(child.stdout, socket, () => {})
+    })
+    server.listen(Number(port), host).unref()
+    await once(server, 'listening')
+  }
+
   async boot(): Promise<void> {
     const { name, disk } = this
     await this.#rack.terminal.run(`
@@ -143,7 +160,7 @@ export class Machine {
         echo $BASHPID > $(mktemp --directory --tmpdir=${this.#rack.cgroup})/cgroup.procs
         exec systemd-nspawn --boot --directory=${disk} --network-namespace-path=/run/netns/${name} \\
           --bind-ro=${root}:${CHECKOUT} --register=no --keep-unit --link-journal=no --console=passive
-      ) &>> ${LOGS}/rack.log &
+      ) &>> ${this.#rack.logs}/rack.log &
       echo $! > /run/${name}.pid
       until ${this.#findInit}; do kill -0 $!; sleep 0.1; done`)
     await this.run('until systemctl is-active multi-user.target &> /dev/null; do sleep 0.5; done')

@@ -17,10 +17,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { AppStatus } from '../../../src/platform/deploy/types.js'
+import { root } from '../../conventions/project.js'
 import { guide } from '../lifecycle/guides.js'
 import { eventually } from './eventually.js'
 import { buildMachineImage, INSTALL_COMMAND, WORK_FOLDER } from './image.js'
-import { type Machine, Rack } from './rack.js'
+import { CHECKOUT, type Machine, Rack } from './rack.js'
 
 /** In the order of their addresses, which start at 10.0.0.1. */
 const NAMES = ['machine-1', 'machine-2', 'machine-3', 'balancer', 'operator']
@@ -46,28 +47,47 @@ export interface Roles {
   readonly spare: Machine
 }
 
+interface SiteApp {
+  /** A shell pattern for the app's files in this checkout, one of which is `app.ts`. */
+  readonly files: string
+  /** A path that anybody can get. */
+  readonly probePath: string
+}
+
+interface SiteOptions {
+  readonly app?: SiteApp
+  readonly logs?: string
+  /** A folder that `buildMachineImage` has filled, which saves a minute. */
+  readonly builtImage?: string
+}
+
+const COUNTERS: SiteApp = { files: 'test/deploy/machines/app.ts', probePath: '/counter/wake/count' }
+export const LOGS = join(root, 'dist/machines-logs')
+
 export class Site {
   readonly rack: Rack
   readonly machines: readonly Machine[]
   readonly balancer: Machine
   /** Its `holdfast` commands run as root of the cluster. The visitors are here too. */
   readonly operator: Machine
+  readonly #app: SiteApp
 
-  private constructor(rack: Rack, all: readonly Machine[]) {
+  private constructor(rack: Rack, all: readonly Machine[], app: SiteApp) {
+    this.#app = app
     this.rack = rack
     this.machines = all.slice(0, 3)
     this.balancer = all[3]!
     this.operator = all[4]!
   }
 
-  /** Resolves once the app is served. To save a minute, pass a folder that `buildMachineImage` has filled. */
-  static async create(builtImage?: string): Promise<Site> {
-    const rack = await Rack.create(mkdtempSync(join(tmpdir(), 'holdfast-machines-')))
+  /** Resolves once the app is served. */
+  static async create({ app = COUNTERS, logs = LOGS, builtImage }: SiteOptions = {}): Promise<Site> {
+    const rack = await Rack.create({ folder: mkdtempSync(join(tmpdir(), 'holdfast-machines-')), logs })
     try {
       const image = builtImage ?? join(rack.folder, 'image')
       if (builtImage === undefined) await buildMachineImage(image)
       const all = await Promise.all(NAMES.map((name, at) => rack.add({ name, address: `10.0.0.${at + 1}`, image })))
-      const site = new Site(rack, all)
+      const site = new Site(rack, all, app)
       await site.#openPorts()
       await site.#startCluster()
       await site.#startBalancer()
@@ -103,7 +123,7 @@ export class Site {
         await this.operator.run(
           `curl -fsS --max-time 5 --cacert ${WORK_FOLDER}/certs/client/ca.crt https://${address}:7600/readyz`,
         )
-      expect(await this.statusOf('/counter/wake/count')).toBe(200)
+      expect(await this.statusOf(this.#app.probePath)).toBe(200)
       const status = await this.appStatus()
       expect(status).toMatchObject({ state: 'awake', hosts: [{ phase: 'ready' }, { phase: 'ready' }] })
       const used = status.hosts.map(({ runner }) => this.machines.find(({ name }) => runner.startsWith(name))!)
@@ -139,6 +159,7 @@ export class Site {
   async #startCluster(): Promise<void> {
     const alreadyInstalled = { [INSTALL_COMMAND]: '' }
     await this.operator.run(`cd ${WORK_FOLDER}`)
+    await this.operator.run(`cp ${CHECKOUT}/${this.#app.files} shop`)
     await this.operator.run(step('2. Create the keys').block('cert create', alreadyInstalled))
     const install = step('3. Start the machines').block('install.sh', alreadyInstalled)
     await Promise.all(this.machines.map((machine) => machine.run(install)))
