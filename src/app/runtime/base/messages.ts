@@ -174,6 +174,8 @@ export const LIST_CURSOR_LENGTH_MAX = 6_000
  * new watcher it waits for a read of its own, but then gets only the difference.
  */
 export const FORMER_FEED_PREFIX = 'former '
+/** The feed of a watcher whose value comes from an earlier watch. No feed has this name, so it gets the whole value. */
+export const UNKNOWN_FEED = 'unknown'
 
 /**
  * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. In a view

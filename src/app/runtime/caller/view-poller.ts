@@ -13,6 +13,7 @@ import {
   type EntityAddress,
   FORMER_FEED_PREFIX,
   type Success,
+  UNKNOWN_FEED,
   VIEW_CURSORS_MAX,
   type ViewCursor,
   type ViewUpdate,
@@ -23,10 +24,6 @@ import { awaitPoll, type PollContext } from './poll.js'
 import type { PendingRequest } from './requests.js'
 import { ViewChange } from './view-change.js'
 
-/**
- * The cursor of a watcher whose value comes from an earlier watch. No feed has this name, so it gets the whole value.
- */
-const UNKNOWN_FEED = 'unknown'
 /** How long a watcher that has a value waits, if the entity's new host has no room for its feed. */
 const REFUSED_RETRY_MS = 1_000
 /** A page that moves in a deploy waits behind all the watches that the new host takes over. A retry would add to them. */

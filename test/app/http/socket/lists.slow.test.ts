@@ -2,12 +2,13 @@
 // growing-lists.slow.test.ts has the lists that load more rows.
 import { createElement } from 'react'
 import { renderToString } from 'react-dom/server'
-import { describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { Auction, payment } from '../../../../docs/snippets/lists/auction.js'
 import config, { eraseUser, failedPayments } from '../../../../docs/snippets/lists/lists.js'
 import { EndingSoon, searchAll } from '../../../../docs/snippets/lists/page.js'
 import { exposeList } from '../../../../src/app/index.js'
 import { EditWriter } from '../../../../src/app/model/entity/patch/edit-writer.js'
+import { ListReader } from '../../../../src/app/runtime/host/lists/list-reader.js'
 import { WatchedList } from '../../../../src/app/runtime/host/lists/watched-list.js'
 import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
 import type { Client } from '../../../../src/browser/index.js'
@@ -179,6 +180,29 @@ describe('a watched list', () => {
       await site.open('acme:1', 'lamp')
       await site.sleep(10_000)
       expect(seen.at(-1)).toBe('lamp 0')
+    }),
+  )
+
+  it.each([
+    ['are slow', 500],
+    ['hang', HOUR_MS],
+  ])('moves to a new host in step with 199 others, of which the first 64 reads %s', (_, delayMs) =>
+    withSite(async (site) => {
+      const pages = upTo(200).map((n) => site.watchEnding(`tenant${n}:ann`))
+      await site.sleep(5_000)
+      const { read } = ListReader.prototype
+      const startsMs: number[] = []
+      const reads = vi.spyOn(ListReader.prototype, 'read').mockImplementation(async function (this: ListReader) {
+        startsMs.push(site.nowMs)
+        if (startsMs.length <= 64) await site.sleep(delayMs)
+        return read.call(this)
+      })
+      onTestFinished(() => reads.mockRestore())
+      await site.fixture.hosts[0]!.restart()
+      await Promise.all(upTo(200).map((n) => site.open(`tenant${n}:1`, 'lamp')))
+      await site.sleep(5_000)
+      expect(startsMs[64]! - startsMs[0]!).toBeGreaterThanOrEqual(500)
+      expect(pages.filter((seen) => seen.at(-1) !== 'lamp 0')).toHaveLength(delayMs === HOUR_MS ? 64 : 0)
     }),
   )
 

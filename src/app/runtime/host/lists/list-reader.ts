@@ -151,7 +151,7 @@ export class ListReader {
     this.#stopWatching('closed')
   }
 
-  /** Thousands of reads get their replies together when lists move to a new host. Watchers wait for them, as for calls. */
+  /** Many reads get their replies together when lists move to a new host. Watchers wait for them, as for calls. */
   #awaitScheduler(): Promise<void> {
     return new Promise((run) => this.#scheduler.call('lists', { run }))
   }

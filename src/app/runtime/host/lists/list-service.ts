@@ -1,6 +1,14 @@
 import { latestVersionOf } from '../../../../client/scans/at-version.js'
 import { indexKeys } from '../../../model/entity/indexes/rows.js'
-import { overloaded, type Respond, requestBytes, unavailable, type WatchRequest } from '../../base/messages.js'
+import { Fifo } from '../../base/fifo.js'
+import {
+  overloaded,
+  type Respond,
+  requestBytes,
+  UNKNOWN_FEED,
+  unavailable,
+  type WatchRequest,
+} from '../../base/messages.js'
 import { coalesced, isTransient } from '../../base/timing.js'
 import { viewKeyOf } from '../../base/view-key.js'
 import type { HostServices } from '../../owner/services.js'
@@ -11,6 +19,11 @@ import { WatchedList } from './watched-list.js'
 
 /** The fixed memory that is charged for a list and its watch of the store, even if the list has no rows. */
 const LIST_BYTES = 8 * 1024
+/**
+ * A host can inherit thousands of lists in one instant, and reads that all start together would time out together. So
+ * only `count` run at a time. A slow one stops counting after `msMax`, so that a stuck range cannot hold up the others.
+ */
+const TAKEOVERS = { count: 64, msMax: 2_000 }
 const STOPPING = unavailable('the host is stopping')
 
 interface ChargedList {
@@ -33,6 +46,8 @@ export class ListService {
   readonly #lists = new Map<string, ChargedList>()
   /** The polls that have not been answered yet. */
   readonly #responders = new Set<Respond>()
+  readonly #waitingTakeovers = new Fifo<{ readonly request: WatchRequest; readonly respond: Respond }>()
+  readonly #runningTakeovers = new Set<Respond>()
   /** How many feed names have been given out. It makes each name unique. */
   #feeds = 0
   #isClosed = false
@@ -44,7 +59,6 @@ export class ListService {
 
   serve(request: WatchRequest, respond: Respond): void {
     const { load, ports } = this.#host
-    // A cursor identifies its watcher, and thus the payers of a new list.
     const [first] = request.cursors
     if (first === undefined) return respond({ type: 'views', updates: [] })
     if (this.#isClosed) return respond(STOPPING)
@@ -60,9 +74,11 @@ export class ListService {
     this.#responders.add(respondOnce)
     load.watchers++
     load.bytes += bytes
-    const key = `${request.type} ${viewKeyOf(request)}`
-    const list = this.#lists.get(key)?.list ?? this.#addList(key, request, payersOf(first))
-    list.poll(request, respondOnce)
+    const [, feed] = first
+    const isTakeover = feed !== null && feed !== UNKNOWN_FEED && !this.#lists.has(keyOf(request))
+    if (!isTakeover) return this.#listFor(request).poll(request, respondOnce)
+    this.#waitingTakeovers.push({ request, respond: respondOnce })
+    this.#maybeStartTakeover()
   }
 
   /**
@@ -89,6 +105,27 @@ export class ListService {
     this.#queue.close()
     for (const { list } of this.#lists.values()) list.close()
     for (const respond of this.#responders) respond(STOPPING)
+  }
+
+  #maybeStartTakeover(): void {
+    if (this.#isClosed || this.#waitingTakeovers.size === 0 || this.#runningTakeovers.size === TAKEOVERS.count) return
+    const { clock } = this.#host.ports
+    const { request, respond } = this.#waitingTakeovers.shift()!
+    const makeRoom = () => {
+      if (this.#runningTakeovers.delete(respond)) this.#maybeStartTakeover()
+    }
+    const cancelTimer = clock.setTimer(TAKEOVERS.msMax, makeRoom)
+    this.#runningTakeovers.add(respond)
+    this.#listFor(request).poll(request, (reply) => {
+      cancelTimer()
+      clock.defer(makeRoom)
+      respond(reply)
+    })
+  }
+
+  #listFor(request: WatchRequest): WatchedList {
+    const key = keyOf(request)
+    return this.#lists.get(key)?.list ?? this.#addList(key, request, payersOf(request.cursors[0]!))
   }
 
   #addList(key: string, request: WatchRequest, payers: readonly Payer[]): WatchedList {
@@ -135,4 +172,8 @@ export class ListService {
       return isTransient(error)
     }
   }
+}
+
+function keyOf(request: WatchRequest): string {
+  return `${request.type} ${viewKeyOf(request)}`
 }
