@@ -48,10 +48,16 @@ const settings = {
   server: { deps: { external: [/\/dist\//] } },
 }
 
-const shared = { ...settings, name: 'shared', include, exclude: [...exclude, CONVENTIONS, ...ISOLATED], isolate: false }
+const shared = {
+  ...settings,
+  name: 'shared',
+  include,
+  exclude: [...exclude, CONVENTIONS, ...ISOLATED, ...ALONE],
+  isolate: false,
+}
 const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], exclude, isolate: false }
-const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude: [...exclude, ALONE] }
-const alone = { ...settings, name: 'alone', include: [ALONE], exclude, sequence: { groupOrder: 1 } }
+const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude: [...exclude, ...ALONE] }
+const alone = { ...settings, name: 'alone', include: ALONE, exclude, maxWorkers: 1, sequence: { groupOrder: 1 } }
 
 // Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
 const spareWorkers = ['unit', 'default', 'regular'].includes(tier) ? 0 : 1

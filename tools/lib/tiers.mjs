@@ -83,8 +83,8 @@ export const LONGEST = [
   'test/app/http/help-desk.slow.test.ts',
 ]
 
-/** A file that overloads every core on purpose. It runs after all others, which it would disturb. */
-export const ALONE = 'test/deploy/launch-day.full.test.ts'
+/** These overload every core on purpose, and check what is still served. They run one by one, after all other files. */
+export const ALONE = ['test/app/http/admission/deployed.full.test.ts', 'test/deploy/launch-day.full.test.ts']
 
 /**
  * Files that get a process of their own. All others share one process per core, because loading the code and warming up
