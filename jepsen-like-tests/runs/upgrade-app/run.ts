@@ -28,6 +28,7 @@ import { Traffic } from './traffic.js'
 
 const AS_CI = { user: 'user-ci' }
 const AS_SAVER = { user: 'user-saver' }
+const OUTDATED = /it was built for Holdfast/
 const LOCK = ['work', 'lock']
 
 interface Options {
@@ -158,7 +159,11 @@ class AppUpgrade {
     const checks = this.#checks
     checks.begin('upgrading the apps, and extending the backup')
     const machine = await environment.startMachine(current)
+    await checks.run('the runner refuses the unchanged release', () => this.#waitForRefusal())
     await this.#deployNextRelease(environment)
+    await checks.run('a rollback to it is refused', () =>
+      assert.rejects(environment.cli(current, ['rollback', 'shop'], AS_CI), OUTDATED),
+    )
     await environment.cli(current, ['node', 'finalize-upgrade'])
     const callers = await Caller.ofApps(environment, current)
     await checks.work('open', RUNS, callers, 'new')
@@ -169,6 +174,13 @@ class AppUpgrade {
     for (const caller of callers) await caller.close()
     await this.#finishWork(environment, machine, ['old', 'new'])
     await writeFile(join(folder, 'shop.log'), await environment.cli(current, ['logs', 'shop', '--tail', '2000']))
+  }
+
+  async #waitForRefusal(): Promise<void> {
+    await waitUntil('the refusal', STUCK_AFTER_MS, async () => {
+      const status = await this.#environment.cli(this.#setup.new, ['app', 'status', 'shop'])
+      return OUTDATED.test(status) || null
+    })
   }
 
   async #stopNodes(): Promise<void> {

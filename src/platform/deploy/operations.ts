@@ -24,6 +24,7 @@ import {
   eraseRelease,
   type Manifests,
   noSuchRelease,
+  outdatedProviderWarnings,
   readManifests,
   releasesToKeep,
 } from './releases.js'
@@ -194,6 +195,7 @@ async function prepare(context: DeployContext, release: number, options: DeployO
   const { manifest, needsMigration, replay } = await waitForManifest(context, release, () => true)
   const warnings = [...manifest.warnings, ...expectReplayable({ app: context.app, release }, replay, options)]
   warnings.push(...(await olderVersionWarnings(context, manifest)))
+  warnings.push(...(await outdatedProviderWarnings(context, release)))
   const prepared = {
     manifest,
     warnings,

@@ -7,6 +7,7 @@ import { deployKeys, parseReleaseKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
+import { outdatedReleaseProblem } from './library-version.js'
 import type { Manifest } from './manifest.js'
 import { sweepReleaseData } from './release-data.js'
 import { isManifestRow, isReleaseRow } from './row-shapes.js'
@@ -35,6 +36,21 @@ export function taskProviders(manifests: Manifests): Map<number, string[]> {
     return [release, ids]
   })
   return new Map(firstProvided.slice(1).filter(([, ids]) => ids.length > 0))
+}
+
+/** Returns a warning for each release that open runs need beside the `next` one, but that runners refuse since their upgrade. */
+export async function outdatedProviderWarnings(context: AppStore, next: number): Promise<string[]> {
+  const { history } = await readSpec(context)
+  const manifests = await readManifests(context, [next, ...history])
+  const warnings = []
+  for (const [release, provided] of taskProviders(manifests)) {
+    if (outdatedReleaseProblem(manifests.get(release)!.libraryVersion) === null) continue
+    const needed = (await readRequiredTasks(context)).filter((id) => provided.includes(id))
+    if (needed.length === 0) continue
+    const problem = `open runs need ${needed.join(', ')} from release ${release}, which was built for an older Holdfast`
+    warnings.push(`${problem}; they wait until you export that code beside the new versions, and deploy again`)
+  }
+  return warnings
 }
 
 /** Selects the releases to keep: the most recent ones, and the last provider of every task. */

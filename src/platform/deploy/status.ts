@@ -3,10 +3,9 @@
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import type { Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
-import { COPY_VERSION } from '../../common/base/brand.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
-import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
+import { outdatedReleaseProblem } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
 import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
@@ -136,7 +135,7 @@ async function plannedState(
 }
 
 /**
- * An earlier release is started for the tasks that only it has, and may no longer load after an upgrade of the runners.
+ * An earlier release is started for the tasks that only it has, and is refused after an upgrade of the runners.
  * Its code cannot be fixed, and a rollback to it would stop the whole app. Returns null for any other release.
  */
 async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: number): Promise<string | null> {
@@ -152,9 +151,5 @@ function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined)
   // The runner's error has the advice, and neither the logs nor a rollback would help.
   if (release !== undefined && outdatedReleaseProblem(release.libraryVersion) !== null) return 'its data is kept'
   const orRollBack = plan.failure?.obstacle ? '' : ` or run \`holdfast rollback ${app}\``
-  const advice = `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
-  if (release === undefined || !isNewerLibrary(COPY_VERSION, release.libraryVersion)) return advice
-  const upgrade =
-    'If it ran before the runners were upgraded, adapt it to the breaking changes in the changelog, and deploy it again'
-  return `${advice}. It was deployed with Holdfast ${release.libraryVersion}. ${upgrade}`
+  return `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
 }

@@ -1,6 +1,7 @@
 // How deploys refuse runners and releases of a version that is no longer supported.
 import { expect, it } from 'vitest'
 import * as appSdk from '../../../src/app/index.js'
+import type { Holdfast } from '../../../src/client/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
 import { EMPTY_PLAN, EMPTY_SPEC, type RunnerRow } from '../../../src/platform/deploy/rows.js'
@@ -14,6 +15,12 @@ function program() {
   return { settings: SETTINGS, load: () => [cart] }
 }
 
+async function setLibraryVersion(db: Holdfast, release: number, libraryVersion: string | undefined): Promise<void> {
+  const key = deployKeys.manifest(APP, release)
+  const { manifest } = (await db.get<{ manifest: object }>(key))!
+  await db.put(key, { manifest: { ...manifest, libraryVersion } })
+}
+
 it('refuses a deploy while a runner of 0.3.0 could be given its hosts', () =>
   withRunner(async (platform) => {
     await platform.addMachine({ name: 'old' })
@@ -22,19 +29,21 @@ it('refuses a deploy while a runner of 0.3.0 could be given its hosts', () =>
     await expect(platform.deploy(program())).rejects.toThrow(/older than Holdfast [\d.]+: old; upgrade the runners/)
   }))
 
-it('refuses a rollback to a release of 0.3.0', () =>
+it.each([
+  ['0.5', '0.5'],
+  ['0.3', undefined],
+])('refuses a rollback to a release of %s', (version, stored) =>
   withRunner(async (platform) => {
     await platform.deploy(program())
-    const key = deployKeys.manifest(APP, 1)
-    const { manifest } = (await platform.db.get<{ manifest: object }>(key))!
-    await platform.db.put(key, { manifest: { ...manifest, libraryVersion: undefined } })
+    await setLibraryVersion(platform.db, 1, stored)
     await platform.deploy(program())
-    await expect(rollback(platform.context())).rejects.toThrow(/built for Holdfast 0\.3, .*deploy it again/)
-  }))
+    await expect(rollback(platform.context())).rejects.toThrow(new RegExp(`Holdfast ${version}, .*deploy it again`))
+  }),
+)
 
-it('does not roll a crashing release back to one of 0.3.0', () =>
+it('does not roll a crashing release back to one of 0.5', () =>
   withRunner(async (platform) => {
-    const { libraryVersion: _, ...manifest } = (await platform.deploy(program())).manifest
+    const manifest = { ...(await platform.deploy(program())).manifest, libraryVersion: '0.5' }
     const failure = { generation: 2, release: 2, error: 'boom', at: 0, rolledBackTo: null, obstacle: null }
     const plan = { ...EMPTY_PLAN, generation: 2, served: 1, healthyRelease: 1 }
     const failed = { spec: EMPTY_SPEC, plan, failure, manifests: new Map([[1, manifest]]) }
@@ -42,6 +51,21 @@ it('does not roll a crashing release back to one of 0.3.0', () =>
       rolledBackTo: null,
       obstacle: expect.stringContaining('no longer supported'),
     })
+  }))
+
+it('warns at a deploy while open runs need a task that only a release of 0.5 has', () =>
+  withRunner(async (platform) => {
+    const model = new Model(platform.cluster)
+    const deployWithoutTask = async () => (await platform.deploy(model.program({ taskVersion: 2 }))).warnings
+    await platform.deploy(model.program())
+    const run = await (await platform.addCaller()).start('approval')
+    expect(await deployWithoutTask()).toEqual([])
+
+    await setLibraryVersion(platform.db, 1, '0.5')
+    expect(await deployWithoutTask()).toEqual([expect.stringMatching(/need approve@1 from release 1, .*export/)])
+
+    await run.terminate()
+    expect(await deployWithoutTask()).toEqual([])
   }))
 
 it('says how to finish the runs whose task is only in a release that the upgraded runner cannot load', () =>

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
 import { expect, it, onTestFinished } from 'vitest'
 import { realClock } from '../../../src/client/real-ports.js'
+import { packageVersion } from '../../../src/common/process/package.js'
 import { CHUNK_BYTES, encodeIndex, type FileIndex, hashChunk } from '../../../src/platform/deploy/file-index.js'
 import { BundleCache } from '../../../src/platform/runner/node/bundle-cache.js'
 import type { ReleaseSource } from '../../../src/platform/runner/ports.js'
@@ -36,7 +37,7 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
       return parts.map((part) => deflateRawSync(part))
     }
     const sha256 = createHash('sha256').update(code).digest('hex')
-    const row = { sha256, bytes: 0, libraryVersion: '0.4.0', author: '' }
+    const row = { sha256, bytes: 0, libraryVersion: packageVersion(), author: '' }
     return { ...row, app: 'shop', release: 1, env: {}, readCode: async () => code, openChunks: async () => readChunks }
   }
 
