@@ -29,7 +29,7 @@ import type { ShardDriver } from './driver.js'
 import { eraseHistory } from './erasure/history.js'
 import { exclusively } from './erasure/rows.js'
 import { FailureIndex } from './failures.js'
-import { Fence } from './fence.js'
+import { Fence, FencedError } from './fence.js'
 import { IndexBuilder } from './indexes/builder.js'
 import type { BuildPacer } from './indexes/pacer.js'
 import { ShardIndexes } from './indexes/shard-indexes.js'
@@ -382,7 +382,8 @@ export class Shard implements ParentShard {
     this.trackViewBytes(-this.#viewBytes)
     for (const { cancel } of this.#alarms.values()) cancel()
     this.host.onEnded(this, error)
-    const reply = unavailable(error === null ? 'the shard has moved to another host' : messageOf(error))
+    const hasMoved = error === null || error instanceof FencedError
+    const reply = unavailable(hasMoved ? 'the shard has moved to another host' : messageOf(error))
     for (const respond of this.#responders) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
   }
 
