@@ -144,7 +144,7 @@ async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: num
   const needed = (await readRequiredTasks(store)).filter((id) => provided.includes(id))
   if (needed.length === 0) return null
   const problem = `open runs need ${needed.join(', ')}, which only that release has`
-  return `${problem}. If it keeps failing, export that code beside the new versions, and deploy again`
+  return `${problem}. To continue them without it, export that code beside the new versions, and deploy again`
 }
 
 function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined): string {
