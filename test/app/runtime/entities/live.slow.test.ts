@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { check } from '../../../../src/app/index.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
+import { Shard } from '../../../../src/app/runtime/owner/shard.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'
@@ -160,6 +162,32 @@ describe('the live state', () => {
       await sleep(5_000)
       expect(probe.ticks.length).toBeGreaterThan(ran + 80)
       expect(probe.ticks).toEqual(upTo(probe.ticks.length))
+    }))
+
+  it("does not continue on a former owner from its successor's checkpoint", () =>
+    inLiveRoom({}, async ({ app, cluster, probe, sleep, record }) => {
+      const takeOver = async () => {
+        const checkpoint = { schemaVersion: 1, state: { ticks: 100, points: 1, inputs: {} } }
+        const writes = [
+          { put: keys.shardRecord(SHARD), value: { ...(await record()), claimId: 'successor.1' } },
+          { put: keys.epoch(SHARD.app), value: null },
+          { put: keys.index(SHARD, 'live', 'a'), value: checkpoint },
+        ]
+        await cluster.db.batch(writes, { codec: 'msgpack' })
+      }
+      await sleep(1_000)
+      // The entity is loaded, so the next read is that of the checkpoint.
+      const { read } = Shard.prototype
+      const formerOwner = await new Promise<Shard>((resolve) => {
+        const spy = vi.spyOn(Shard.prototype, 'read').mockImplementationOnce(function (this: Shard, ...args) {
+          void takeOver().then(() => read.apply(this, args))
+          resolve(this)
+        })
+        onTestFinished(() => spy.mockRestore())
+        join(app, 'ann')
+      })
+      while (formerOwner.phase !== 'ended') await sleep(1)
+      expect(probe.ticks).toEqual([])
     }))
 
   it('is not rewound by a command that fails', () =>

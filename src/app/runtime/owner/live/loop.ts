@@ -175,10 +175,12 @@ export class LiveLoop implements Ticking {
     const { shard, key } = this.#activation
     this.#hasStartedLoad = true
     const read = () => readLiveState(shard.host.ports.db, key)
-    const done = (stored: StoredLiveState) => {
+    const install = (stored: StoredLiveState) => {
       // There is a state already if the entity was deleted during the read.
       this.#state ??= this.#stateFrom(stored)
     }
+    // A former owner may have read its successor's checkpoint, which does not fit the durable state that it has loaded.
+    const done = (stored: StoredLiveState) => shard.confirmOwnership(() => install(stored))
     shard.commits.afterCommit(() => shard.read(read, { done, failed: shard.end }))
   }
 
