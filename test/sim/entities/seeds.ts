@@ -1,6 +1,6 @@
 const upTo = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => 1 + at)
 
-/** The simulations with workloads of their own, with their fixed CI seeds. Each list takes one to three minutes on two cores. */
+/** The simulations with workloads of their own, with their fixed CI seeds. Each list takes a few minutes on two cores. */
 export const suites = {
   transactions: { seeds: upTo(60), program: new URL('../transactions/worker.js', import.meta.url) },
   entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
