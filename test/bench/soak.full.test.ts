@@ -12,7 +12,6 @@ const run = promisify(execFile)
 
 it.runIf(process.platform === 'linux')(
   'the soak benchmark runs every scenario, and measures five processes',
-  { timeout: 300_000 },
   async () => {
     const { stdout } = await run(process.execPath, [PROGRAM, '--operations', '1000', '--concurrency', '16'])
     expect(stdout).toMatch(/│ 800 .*(│ [\d.]+ \/ [\d.]+ \/ [1-9]\d* \(-?\d+\) +){5}│/)

@@ -1,5 +1,5 @@
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { callOf } from '../../bench/lib/load.js'
 import { SyncDelay } from '../../bench/lib/sync-delay/sync-delay.js'
@@ -25,7 +25,13 @@ describe.skipIf(process.platform !== 'linux')('the emulated sync delay', { timeo
 
   it('detects a program that does not sync', async () => {
     const [program, ...args] = delay.wrapper
-    const write = () => promisify(execFile)(program!, [...args, 'true'])
-    await expect(delay.countSerialSyncs('true', write)).rejects.toThrow('although a sync takes 50 ms')
+    // One process answers all writes, because starting one can take a busy machine longer than the delay.
+    const cat = spawn(program!, [...args, 'cat'])
+    onTestFinished(() => void cat.stdin.end())
+    const write = () => {
+      cat.stdin.write('x')
+      return once(cat.stdout, 'data')
+    }
+    await expect(delay.countSerialSyncs('cat', write)).rejects.toThrow('although a sync takes 50 ms')
   })
 })
