@@ -1,7 +1,7 @@
 import { fn, limit, RetryAfter } from 'holdfast/app'
 
 /** Stands in for a translation service. Tests replace its method. */
-export const provider = { translate: async (text: string) => new Response(text) }
+export const provider = { translate: async (text: string): Promise<Response> => new Response(text) }
 
 const PAUSE_KEY = ['shop', 'translator paused']
 const translator = limit('translator', { concurrency: 5 })
