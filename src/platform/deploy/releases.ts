@@ -38,7 +38,7 @@ export function taskProviders(manifests: Manifests): Map<number, string[]> {
   return new Map(firstProvided.slice(1).filter(([, ids]) => ids.length > 0))
 }
 
-/** Returns a warning for each release that open runs need beside the `next` one, but that runners refuse since their upgrade. */
+/** Warns about open runs whose tasks the `next` release lacks, if only an outdated release has them. */
 export async function outdatedProviderWarnings(context: AppStore, next: number): Promise<string[]> {
   const { history } = await readSpec(context)
   const manifests = await readManifests(context, [next, ...history])
