@@ -90,12 +90,14 @@ function measureCalls(servers: readonly AppServer[], operation: 'add' | 'run', o
       calls++
       return client[operation](n)
     }
+    const refusalsBefore = client.refusals
     const hostSecondsBefore = cpuSeconds(hostPid)
     const { perSecond, p50Ms, p99Ms, serverCpuUs } = await takeSample({ call, serverPids: pids }, options)
     return {
       'per second': perSecond,
       'p50 ms': p50Ms,
       'p99 ms': p99Ms,
+      'refusals per 1,000': (1_000 * (client.refusals - refusalsBefore)) / calls,
       'CPU µs, host': (1e6 * (cpuSeconds(hostPid) - hostSecondsBefore)) / calls,
       'CPU µs, all servers': serverCpuUs,
     }
@@ -124,6 +126,7 @@ function print(title: string, samples: ReadonlyMap<{ readonly name: string }, re
 }
 
 function formatRatios(ratios: readonly number[]): string {
+  if (!ratios.every(Number.isFinite)) return ''
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`
   return ratios.length === 1 ? median(ratios).toFixed(2) : `${median(ratios).toFixed(2)} (${range})`
 }

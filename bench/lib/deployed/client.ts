@@ -1,12 +1,21 @@
 import { Agent, request } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export const USER_COUNT = 1_000
 const STEPS = 3
 /** Shorter than the servers' own timeout, so that no request meets a connection that is being closed. */
 const IDLE_CONNECTION_MS = 2_000
 
+interface Answer {
+  readonly status: number | undefined
+  readonly retryAfter: string | undefined
+  readonly text: string
+}
+
 /** Calls the app, and checks its answers. It uses node:http, because `fetch` takes more CPU time than the servers do. */
 export class AppClient {
+  /** How many requests the app has refused because it was overloaded. */
+  refusals = 0
   readonly #port: number
   readonly #agent: Agent
 
@@ -33,7 +42,19 @@ export class AppClient {
     return this.#post(`/counter/${userAt(0)}/${command}`, userAt(0), [])
   }
 
-  #post(path: string, user: string, body: unknown): Promise<number> {
+  /** Repeats a refused request after `Retry-After`, as the HTTP reference tells clients to. The wait counts as latency. */
+  async #post(path: string, user: string, body: unknown): Promise<number> {
+    for (;;) {
+      const { status, retryAfter, text } = await this.#send(path, user, body)
+      if (status === 200) return JSON.parse(text)
+      const isRefused = status === 503 && text.includes('"code":"OVERLOADED"')
+      if (!isRefused || retryAfter === undefined) throw new Error(`POST ${path} got ${status}: ${text}`)
+      this.refusals++
+      await sleep(Number(retryAfter) * 1_000)
+    }
+  }
+
+  #send(path: string, user: string, body: unknown): Promise<Answer> {
     const headers = { 'content-type': 'application/json', 'x-user': user }
     const options = { host: '127.0.0.1', port: this.#port, agent: this.#agent, method: 'POST', path, headers }
     return new Promise((resolve, reject) => {
@@ -42,8 +63,7 @@ export class AppClient {
         response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject)
         response.on('end', () => {
           const text = Buffer.concat(chunks).toString()
-          if (response.statusCode === 200) resolve(JSON.parse(text))
-          else reject(new Error(`POST ${path} got ${response.statusCode}: ${text}`))
+          resolve({ status: response.statusCode, retryAfter: response.headers['retry-after'], text })
         })
       })
       outgoing.on('error', reject).end(JSON.stringify(body))
