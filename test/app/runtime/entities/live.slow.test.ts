@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { check } from '../../../../src/app/index.js'
+import { DEPTH_MAX } from '../../../../src/app/model/entity/isolation/freeze.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { Shard } from '../../../../src/app/runtime/owner/shard.js'
@@ -188,6 +189,21 @@ describe('the live state', () => {
       })
       while (formerOwner.phase !== 'ended') await sleep(1)
       expect(probe.ticks).toEqual([])
+    }))
+
+  it('logs a checkpoint that cannot be loaded, and ticks once that is removed', () =>
+    inLiveRoom({}, async ({ app, cluster, hosts: [host], room, probe, sleep }) => {
+      const key = keys.index(SHARD, 'live', 'a')
+      const state = upTo(DEPTH_MAX + 1).reduce<object>((inner) => ({ inner }), {})
+      await cluster.db.put(key, { schemaVersion: 1, state }, { codec: 'msgpack' })
+      // After a query, the epoch row alone confirms the ownership, as it usually does.
+      await room.query('score')
+      join(app, 'ann')
+      await sleep(1_000)
+      expect(host!.logs).toContainEqual(expect.stringContaining(`nested over ${DEPTH_MAX} deep`))
+      await cluster.db.delete(key)
+      await sleep(5_000)
+      expect(probe.ticks[0]).toBe(1)
     }))
 
   it('is not rewound by a command that fails', () =>

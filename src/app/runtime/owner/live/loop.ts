@@ -175,12 +175,15 @@ export class LiveLoop implements Ticking {
     const { shard, key } = this.#activation
     this.#hasStartedLoad = true
     const read = () => readLiveState(shard.host.ports.db, key)
-    const install = (stored: StoredLiveState) => {
-      // There is a state already if the entity was deleted during the read.
-      this.#state ??= this.#stateFrom(stored)
+    const done = (stored: StoredLiveState) => {
+      // This can throw, which must not happen in a round of confirmations that other shards share.
+      const state = this.#stateFrom(stored)
+      // A former owner may have read its successor's checkpoint, which does not fit the durable state that it has loaded.
+      shard.confirmOwnership(() => {
+        // There is a state already if the entity was deleted during the read.
+        this.#state ??= state
+      })
     }
-    // A former owner may have read its successor's checkpoint, which does not fit the durable state that it has loaded.
-    const done = (stored: StoredLiveState) => shard.confirmOwnership(() => install(stored))
     shard.commits.afterCommit(() => shard.read(read, { done, failed: shard.end }))
   }
 
