@@ -95,11 +95,11 @@ export class OutputReaders {
       const { run } = (machine?.state ?? {}) as RunEntityState
       finish(run?.startedAt === this.#startedAt ? reply : this.#replyOf([], group.after))
     }
-    // The reply promises that there are no other events up to `cachedAfter`, so ownership is confirmed first. If the
-    // shard has a new owner, that host may still be adding events before this position.
-    shard.afterConfirmedCommit(() =>
+    // Ownership is confirmed after the read. A new owner may still be adding events before `cachedAfter`, or may have
+    // given the id to another run, which this host's memory would not show.
+    shard.commits.afterCommit(() =>
       shard.readLast(() => readRows(shard.host.ports.db, this.#key, span), {
-        done: ({ rows, upTo }) => void finishIfCurrent(this.#replyOf(rows, upTo)),
+        done: ({ rows, upTo }) => shard.confirmOwnership(() => void finishIfCurrent(this.#replyOf(rows, upTo))),
         failed: (error) => finish(failureOf(error)),
       }),
     )
