@@ -130,7 +130,8 @@ export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'>
   /**
    * Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` unless the consumer has set `partitions`.
+   * @throws HoldfastError `INVALID_ARGUMENT` unless the consumer has set `partitions`, or `CANCELLED` if the partition
+   * has moved to another host.
    */
   get<T = unknown>(key: readonly TupleElement[]): Promise<T | undefined>
   /** Writes a row of this partition. */

@@ -13,10 +13,11 @@ import { receiverOf } from '../../../model/entity/context.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { expectUnshared } from '../../../model/entity/isolation/shared-objects.js'
 import type { Receiver } from '../../../model/entity/messages/message-queues.js'
-import { keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { keys, type RowKey, type RowWrite, type ShardRecord } from '../../../model/entity/rows.js'
 import { decode, encodeChecked } from '../../../model/entity/values/values.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import type { HandlerScope } from '../../base/ports.js'
+import { FencedError } from '../../owner/fence.js'
 import type { Shard } from '../../owner/shard.js'
 import type { EncodedCommit } from '../../storage/consumers/items.js'
 import { decodeBatch } from './batch.js'
@@ -137,8 +138,20 @@ function expectChosenPartitions({ type, shards, isPartitionedByDefault }: Consum
   throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
 }
 
+/**
+ * A successor's rows may already include the batch that this host is handling. So ownership is confirmed from the
+ * shard's record, which is in the same range as the row and needs no second read.
+ */
+async function readRow<T>(shard: Shard, key: RowKey): Promise<T | undefined> {
+  const values = await shard.host.ports.db.getMany([key, keys.shardRecord(shard.key)])
+  const [row, record] = values as [T | undefined, ShardRecord | undefined]
+  if (record?.claimId === shard.fence.claimId) return row
+  shard.end(new FencedError(record))
+  throw new HoldfastError('CANCELLED', 'this host no longer owns the consumer partition')
+}
+
 function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
-  const { db, limits } = shard.host.ports
+  const { limits } = shard.host.ports
   const locate = (userKey: RowKey) => {
     expectArgument('the key', userKey, 'an array')
     const encodedKey = encodeTuple(userKey)
@@ -172,7 +185,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       const { encodedKey, key } = locate(userKey)
       expectChosenPartitions(shard.definition as ConsumerDefinition)
       const value = activeEffects().rows.get(encodedKey)?.value
-      if (value === undefined) return db.get<T>(key)
+      if (value === undefined) return readRow<T>(shard, key)
       return value === null ? undefined : decode<T>(value)
     },
     send(receiver, id, ...extra: unknown[]) {
