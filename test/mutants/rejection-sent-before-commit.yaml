@@ -6,8 +6,8 @@ killedBy:
 edits:
   - file: src/app/runtime/owner/calls/serve-calls.ts
     text: |-
-      shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
+      shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
     replacement: |-
       const isRejection = (outcome: Uint8Array) => Buffer.from(outcome).includes('rejected')
           if (outcomes.every(isRejection)) return respond({ type: 'outcomes', outcomes })
-          shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
+          shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))

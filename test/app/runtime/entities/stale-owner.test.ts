@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { consumer, workflow } from '../../../../src/app/index.js'
 import { keys, type ShardRecord, shardNumber } from '../../../../src/app/model/entity/rows.js'
+import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
 import { listEntity, scenario, take } from './fixtures.js'
 
@@ -67,6 +68,24 @@ describe('a former owner', () => {
       await cluster.clock.sleep(5_000)
       expect(totals).toEqual([1, 2])
     }))
+
+  it('does not refuse a call for a later run because it remembers an earlier one with the same id', () => {
+    const approval = workflow('approval', { shards: 1 }, (ctx, _: null) => ctx.waitForSignal('answer'))
+    return scenario({ modules: [approval] }, async ({ cluster, hosts: [old] }) => {
+      const heal = old!.partition('hosts')
+      const next = await cluster.host({ name: 'test', modules: [approval] })
+      await cluster.clock.sleep(10_000)
+      await old!.start(approval, null, { id: 'a', owner: 'ann' })
+      await cluster.clock.sleep(100)
+      await next.getRun(approval, 'a').terminate()
+      await next.getRun(approval, 'a').delete()
+      const later = await next.start(approval, null, { id: 'a', owner: 'bob' })
+      cluster.clock.setTimer(500, heal)
+      const handle = old!.getRun(approval, 'a') as unknown as RunHandle
+      await handle.expecting({ owner: 'bob' }).signal('answer', 'yes')
+      expect(await later.result()).toBe('yes')
+    })
+  })
 
   it('does not show the reader of a deleted run the output of a later run with the same id', () => {
     const chat = workflow('chat', { shards: 1 }, (ctx, text: string) =>

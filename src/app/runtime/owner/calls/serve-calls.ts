@@ -101,7 +101,8 @@ function runAndRespond(batch: CallBatch, loaded: LoadedEntity, nowMs: number): v
   }
   if (outcomes.length === 0) return respond(overloaded(machine.definition.type))
   const isOutOfTime = outcomes.length < calls.length && shard.host.ports.scheduler.mustYield
-  shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
+  // A call that was turned away has no commit to prove that this host's memory is current.
+  shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
 }
 
 /** Returns the encoded outcome, or null if the call has to wait for a later request. */
