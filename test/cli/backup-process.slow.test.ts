@@ -9,6 +9,7 @@ import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
 import { whyNoFsfreeze } from '../../jepsen-like-tests/faults/disk-hang.js'
 import { LoopDisk, whyNoLoopDisks } from '../../jepsen-like-tests/faults/loop-disk.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
+import { limits } from '../../src/common/base/limits.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { WAIT } from '../support/wait.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
@@ -189,6 +190,22 @@ describe('the encrypted backup of a TLS cluster', () => {
   })
 })
 
+/** Fills the disk except for `bytes`. Resolves to a function that frees the space. */
+async function leaveFreeSpace({ mountPoint }: LoopDisk, bytes: number): Promise<() => Promise<void>> {
+  // ext4 reuses the blocks of a deleted file only after a journal commit.
+  const sync = () => execFileSync('sync', ['--file-system', mountPoint])
+  const ballast = join(mountPoint, 'ballast')
+  sync()
+  writeFileSync(ballast, Buffer.alloc(bytes), { flush: true })
+  const free = await fillDisk(mountPoint)
+  rmSync(ballast)
+  sync()
+  return async () => {
+    await free()
+    sync()
+  }
+}
+
 const noDisks = (await whyNoLoopDisks()) ?? (await whyNoFsfreeze())
 
 describe.skipIf(noDisks !== null)('on a file system of its own (needs root and loop devices)', () => {
@@ -215,18 +232,20 @@ describe.skipIf(noDisks !== null)('on a file system of its own (needs root and l
       await cutPower(backup, () => parts() >= before + more)
       await succeeds('backup', 'verify', location)
     }
-    // Deleting these files frees space in steps. The backup gets enough for one chunk, the first restore too little for
-    // a WAL, and the second restore enough for a WAL and half of the rows.
-    const ballast = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `ballast ${mebibytes}`) }))
-    for (const { path, mebibytes } of ballast) writeFileSync(path, Buffer.alloc(mebibytes * 2 ** 20), { flush: true })
-    const [before, free] = [parts(), await fillDisk(disk.mountPoint)]
-    for (const [at, argv] of [backup, restore, restore].entries()) {
-      if (at !== 1) rmSync(ballast.shift()!.path)
-      execFileSync('sync', ['--file-system', disk.mountPoint])
-      expect((await runHoldfast(...argv)).err).toMatch(/no space.*DISK_FULL/is)
+    const before = parts()
+    // No case may have room for all 20 rows. A restore would then succeed or fail, depending on when LevelDB flushes.
+    const halfOfRowsBytes = 10_000_000
+    const shortages = [
+      { argv: backup, roomFor: 'one chunk', bytes: halfOfRowsBytes },
+      { argv: restore, roomFor: 'half of a WAL', bytes: limits.walSegmentBytes / 2 },
+      { argv: restore, roomFor: 'a WAL and half of the rows', bytes: limits.walSegmentBytes + halfOfRowsBytes },
+    ]
+    for (const { argv, roomFor, bytes } of shortages) {
+      const free = await leaveFreeSpace(disk, bytes)
+      expect((await runHoldfast(...argv)).err, `with room for ${roomFor}`).toMatch(/no space.*DISK_FULL/is)
+      await free()
     }
     expect(parts()).toBe(before)
-    await free()
     rmSync(data, { recursive: true })
 
     await cutPower(restore, () => existsSync(join(data, 'state')))
