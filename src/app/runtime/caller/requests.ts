@@ -231,7 +231,7 @@ export class RequestTracker {
 
   /**
    * Puts a cancellation in the place of a call of unknown outcome. If the call is still in flight, its reply may show
-   * that it did not run, or may settle the cancellation, which then need not be sent.
+   * that no attempt can run any more. The cancellation then need not be sent.
    */
   #cancel(queue: CallQueue, queued: QueuedCall): void {
     // A cancellation must not be throttled.
@@ -308,21 +308,31 @@ export class RequestTracker {
       bytes += pending.bytes
     }
     const request = { op: 'calls', type: queue.type, id: queue.id, calls } as const
-    const wasSent = this.#router.send(request, (reply) => this.#onReply(queue, sent, reply))
+    const attempted = sent.map(({ pending }) => pending)
+    const wasSent = this.#router.send(request, (reply) => this.#onReply(queue, sent, attempted, reply))
     if (!wasSent) for (const { pending } of sent) pending.isSent = false
   }
 
-  #onReply(queue: CallQueue, sent: readonly QueuedCall[], reply: HostReply): void {
+  /**
+   * `attempted` is what `sent` held when it was sent. The answer to a call must not settle a cancellation that has
+   * replaced it since: a refusal commits nothing, so an earlier attempt could still run.
+   */
+  #onReply(
+    queue: CallQueue,
+    sent: readonly QueuedCall[],
+    attempted: readonly PendingRequest[],
+    reply: HostReply,
+  ): void {
     for (const { pending } of sent) pending.isSent = false
     if (reply.type === 'outcomes') {
-      for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
+      for (const [at, outcome] of reply.outcomes.entries()) attempted[at]!.settle(outcome)
       this.#earnRetries()
     }
     queue.partialReplies = reply.type === 'outcomes' && reply.isOutOfTime ? queue.partialReplies + 1 : 0
     if (queue.partialReplies > PARTIAL_REPLIES_MAX) this.#shedOverdue(queue)
     // With `failsFirstCall`, the failure concerns only that call, and the others are sent again at once.
     const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
-    if (failsFirstCall) sent[0]!.pending.fail(reply)
+    if (failsFirstCall) attempted[0]!.fail(reply)
     else if (reply.type === 'failure') {
       for (const { call, pending } of sent) {
         pending.mayHaveRun ||= reply.mayHaveRun === true

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { CpuQuotas } from '../../../../src/app/runtime/owner/cpu-quotas.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf, List, scenario, upTo } from './fixtures.js'
 
@@ -51,3 +52,27 @@ describe.each(Object.entries(STALLS))('a call that has timed out in %s', (_, sta
       expect(await Promise.race([closed, cluster.clock.sleep(1_000)])).toBe('closed')
     }))
 })
+
+it('a call that times out while its retry is being throttled does not run after a later call', () =>
+  scenario({ hosts: 2 }, async ({ app, cluster, hosts }) => {
+    const lists = upTo(12).map((id) => app.entity(List, String(id)))
+    await cluster.clock.sleep(3_000)
+    hosts[0]!.pause()
+    const asVisitor = { visitor: ['office', 100, 400], timeout: 3_000 }
+    const calls = lists.map((list) => errorOf(list.withOptions(asVisitor).add('old')))
+    await cluster.clock.sleep(100)
+    // The other host throttles the retries, and cannot reply until it reaches the store again.
+    let reconnect: (() => void) | undefined
+    const quota = vi.spyOn(CpuQuotas.prototype, 'maybeRefuse').mockImplementation(() => {
+      reconnect ??= hosts[1]!.partition('nodes')
+      return { failed: 'OVERLOADED', message: 'no CPU time is left', isThrottled: true }
+    })
+    await Promise.all(calls)
+    quota.mockRestore()
+    reconnect!()
+    await Promise.all(lists.map((list) => list.add('new')))
+    hosts[0]!.resume()
+    await cluster.clock.sleep(9_000)
+    const items = await Promise.all(lists.map((list) => list.query('items')))
+    expect(items).not.toContainEqual(['new', 'old'])
+  }))
