@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readTypeProblems } from '../../../../src/app/runtime/diagnostics/problems.js'
@@ -173,6 +173,35 @@ describe('across releases', () => {
       site.host.crash()
       const next = await site.cluster.host({ name: APP, entities: [repriced(1_000)], limits: SMALL_PAGES })
       expect(await next.index(Auction, 'byPrice').count({ start: [1_000] })).toBe(40)
+    }))
+
+  it("a former owner does not mistake its successor's entries for the effect of a migration", () =>
+    withSite(Auction, async (site) => {
+      const { app, host, cluster } = site
+      await app.index(Auction, 'byPrice').ready()
+      await openAuctions(app, 2)
+      await host.close()
+      // This release cannot load a1, which would block a rebuild.
+      const old = await cluster.host({ name: APP, entities: [FailsForA1] })
+      const getMany = old.db.getMany.bind(old.db)
+      const delayedReads: (() => void)[] = []
+      const spy = vi.spyOn(old.db, 'getMany').mockImplementation(async (rowKeys, options) => {
+        if (String(rowKeys).includes('entries')) await new Promise<void>((resolve) => delayedReads.push(resolve))
+        return getMany(rowKeys, options)
+      })
+      while (delayedReads.length < 2) await cluster.clock.sleep(100)
+      spy.mockRestore()
+      old.partition('hosts')
+      await host.restart({ entities: [FailsForA1] })
+      await host.entity(Auction, 'a0').edit({ price: 5 })
+      for (const read of delayedReads) read()
+      await cluster.clock.sleep('1s')
+      await old.close()
+      await cluster.clock.sleep('10s')
+      expect(await prices(app)).toEqual(['a1=1', 'a0=5'])
+      // The final check of all rows needs code that can load a1.
+      await old.restart({ entities: [repriced(1)] })
+      await deploy(site, repriced(1))
     }))
 
   it('a long refresh does not keep an index from being read', () =>

@@ -229,10 +229,13 @@ export class ShardIndexes {
     this.#outdated.add(index.id)
     this.save(withBuild(this.progress, index.id, newBuild(index.id)))
     this.#onWork()
-    const { host, key, definition, fence, end } = this.#shard
+    const { host, key, definition, fence, commits, end } = this.#shard
     const type = { app: key.app, type: key.type, shards: definition.shards }
     const rebuild = () => updateCatalog(host.ports.db, type, (catalog) => withRebuilt(catalog, index))
-    retryTransient(host.ports, () => !fence.hasEnded, rebuild)
+    // The catalog is not fenced, and a former owner may have read its successor's entries. The commit rules that out.
+    commits
+      .flushed()
+      .then(() => retryTransient(host.ports, () => !fence.hasEnded, rebuild))
       .then(() => this.refreshCatalog())
       .catch(end)
   }
