@@ -70,7 +70,7 @@ export class IndexRegistrar {
   }
 
   rebuild(stored: StoredIndex): Promise<void> {
-    return this.#update(stored, (catalog) => withRebuilt(catalog, stored.index))
+    return this.#update(stored, (catalog) => withRebuilt(catalog, stored.index.id))
   }
 
   /** Drops the selected indexes that no running host declares. A name can stand for several. */

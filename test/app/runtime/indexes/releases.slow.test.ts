@@ -43,6 +43,20 @@ async function deploy({ host, cluster }: Site, release: typeof Auction): Promise
   await cluster.clock.sleep('1s')
 }
 
+/** Starts a release that multiplies the prices. For 20 seconds, only its first shard can refresh its entries. */
+async function startWithSlowShards(cluster: Site['cluster']) {
+  const host = await cluster.host({ name: APP, entities: [repriced(1_000)] })
+  const [, ...slowStarts] = shardsOf(STORED).map((shard) => String(keys.index(shard, 'all', '')))
+  const delay = cluster.clock.sleep('20s')
+  const scan = host.db.scan.bind(host.db)
+  async function* scanLate(options: Parameters<typeof scan>[0]) {
+    if (slowStarts.includes(String(options?.start))) await delay
+    yield* scan(options)
+  }
+  vi.spyOn(host.db, 'scan').mockImplementation(scanLate as never)
+  return host
+}
+
 async function countIndexRows({ cluster: { db } }: Site): Promise<number> {
   const shared = {
     start: indexKeys.readiness({ app: APP, type: 'auction' }, 0),
@@ -149,6 +163,30 @@ describe('across releases', () => {
       }
       expect([...counts]).toEqual([80])
     }))
+
+  it.each(['is slow', 'is lost in a crash'])('no read mixes those values if the request for a rebuild %s', (fault) =>
+    withSite(Auction, async ({ app, host, cluster }) => {
+      await app.index(Auction, 'byPrice').ready()
+      await openAuctions(app, 40, 1)
+      await host.close()
+      const next = await startWithSlowShards(cluster)
+      const getEntry = next.db.getEntry.bind(next.db)
+      const delayRequest = vi.fn(() => cluster.clock.sleep('20s'))
+      vi.spyOn(next.db, 'getEntry').mockImplementation(async (key, options) => {
+        if (String(key) === String(indexKeys.catalog(APP, 'auction'))) await delayRequest()
+        return getEntry(key, options)
+      })
+      await cluster.clock.sleep('1s')
+      expect(delayRequest).toHaveBeenCalled()
+      if (fault === 'is lost in a crash') {
+        next.crash()
+        await startWithSlowShards(cluster)
+      }
+      await cluster.clock.sleep('15s')
+      await app.index(Auction, 'byPrice').ready()
+      expect(await app.index(Auction, 'byPrice').count({ start: [1_000] })).toBe(40)
+    }),
+  )
 
   it.each<[string, (typeof Auction)[], number]>([
     ['a migration', [repriced(1_000)], 40],

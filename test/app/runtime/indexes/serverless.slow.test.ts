@@ -16,7 +16,7 @@ it('an unfinished build wakes its app, which sleeps again afterwards', () =>
     const app = await platform.addCaller()
     await openAuctions(app, 2)
     await platform.untilAsleep()
-    await updateCatalog(platform.db, STORED, (catalog) => withRebuilt(catalog, catalog.indexes.at(-1)!))
+    await updateCatalog(platform.db, STORED, (catalog) => withRebuilt(catalog, catalog.indexes.at(-1)!.id))
     const isBuilt = async () => (await readIndexStatuses(platform.db, STORED)).every(({ state }) => state === 'ready')
     await platform.until('the index is built', isBuilt, 90_000)
     await platform.untilAsleep()

@@ -103,7 +103,9 @@ export function withoutUnused(catalog: IndexCatalog, hostedSignatures: readonly 
 }
 
 /** Replaces an index with an empty one of the same declaration. Repeating this changes nothing. */
-export function withRebuilt(catalog: IndexCatalog, index: RegisteredIndex): IndexCatalog {
-  const without = withDropped(catalog, ({ id }) => id === index.id)
-  return without === catalog ? catalog : withDeclared(without, [index], index.minVersion)
+export function withRebuilt(catalog: IndexCatalog, id: number): IndexCatalog {
+  const index = catalog.indexes.find((each) => each.id === id)
+  if (index === undefined) return catalog
+  const without = withDropped(catalog, (each) => each === index)
+  return withDeclared(without, [index], index.minVersion)
 }

@@ -20,6 +20,8 @@ export interface Build {
   /** The number of entities that the build has passed. */
   readonly entities: number
   readonly blockedBy: Blocker | null
+  /** A migration has changed entries, so the index must be replaced in all shards. Such a build never advances. */
+  readonly isOutdated?: true
 }
 
 /** The code that has turned stored states into the states that were indexed. */

@@ -82,8 +82,9 @@ export class IndexBuilder {
   async #indexPage(from: string, limit: number): Promise<void> {
     const shard = this.#shard
     const { indexes } = shard
+    for (const { id, isOutdated } of indexes.builds) if (isOutdated) await indexes.rebuild(id)
     // Only the builds that exist now may advance. One that begins during this page has missed some of its visits.
-    const buildsAtStart = indexes.builds.map(({ id }) => id)
+    const buildsAtStart = indexes.builds.filter(({ isOutdated }) => !isOutdated).map(({ id }) => id)
     // The visits below fill this again, with the entities whose entries cannot be computed.
     indexes.blockers.clear()
     // An entity that was created just before its shard learnt of an index may still be in a batch, and the scan must

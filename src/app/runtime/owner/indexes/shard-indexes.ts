@@ -67,8 +67,6 @@ export class ShardIndexes {
   readonly #shard: ShardServices
   readonly #onWork: () => void
   #catalog = EMPTY_CATALOG
-  /** The ids of the indexes whose rebuild this owner has asked for. */
-  readonly #outdated = new Set<number>()
   /**
    * The indexes whose entries this code can compute, most important first. An entity's total number of entries is
    * limited. If it has too many, it is left out of the last indexes in this list.
@@ -113,6 +111,17 @@ export class ShardIndexes {
   refreshCatalog(): Promise<void> {
     const { host, fence } = this.#shard
     return retryTransient(host.ports, () => !fence.hasEnded, host.router.directory.refresh)
+  }
+
+  /** Replaces an outdated index with an empty one, which every shard then builds. */
+  async rebuild(id: number): Promise<void> {
+    const { host, key, definition, fence, commits } = this.#shard
+    // The catalog is not fenced, and a former owner may have read its successor's entries. The commit rules that out.
+    await commits.flushed()
+    const type = { app: key.app, type: key.type, shards: definition.shards }
+    const replace = () => updateCatalog(host.ports.db, type, (catalog) => withRebuilt(catalog, id))
+    await retryTransient(host.ports, () => !fence.hasEnded, replace)
+    await this.refreshCatalog()
   }
 
   /** Adopts the registry's catalog. Call it before the first load, and whenever the registry has changed. */
@@ -225,19 +234,8 @@ export class ShardIndexes {
   #onMigratedEntries(index: RegisteredIndex): void {
     const { ready, refreshFrom } = this.progress
     if (refreshFrom === null || !ready.includes(index.id) || !isCurrentIndex(this.#catalog, index)) return
-    if (this.#outdated.has(index.id)) return
-    this.#outdated.add(index.id)
-    this.save(withBuild(this.progress, index.id, newBuild(index.id)))
+    this.save(withBuild(this.progress, index.id, { ...newBuild(index.id), isOutdated: true }))
     this.#onWork()
-    const { host, key, definition, fence, commits, end } = this.#shard
-    const type = { app: key.app, type: key.type, shards: definition.shards }
-    const rebuild = () => updateCatalog(host.ports.db, type, (catalog) => withRebuilt(catalog, index))
-    // The catalog is not fenced, and a former owner may have read its successor's entries. The commit rules that out.
-    commits
-      .flushed()
-      .then(() => retryTransient(host.ports, () => !fence.hasEnded, rebuild))
-      .then(() => this.refreshCatalog())
-      .catch(end)
   }
 
   /** Records that some entries depend on this code's migrations, so that the next release refreshes them. */
