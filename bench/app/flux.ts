@@ -80,7 +80,7 @@ async function measure(app: App, phase: string, count: number, onFinished?: () =
   onFinished?.()
   const violations: string[] = []
   await forEach(async ({ run, values }) => {
-    const actual = (await run.graph()).nodes.map(({ value }) => value)
+    const actual = (await run.describe()).steps.map(({ value }) => value)
     if (!isDeepStrictEqual(actual, values))
       violations.push(`${run.workflow}/${run.id}: expected task results ${values}, got ${actual}`)
   })

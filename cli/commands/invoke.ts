@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import type { Run, RunGraph, StartOptions } from '../../src/app/index.js'
+import type { Run, RunDescription, StartOptions } from '../../src/app/index.js'
 import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
@@ -76,23 +76,23 @@ function withStartAction(
       const signal = signalOf(options)
       return withAppOf(context, options, ['workflow', workflow], async (app) =>
         report(
-          await app.start(workflow, input, { id, owner, fairnessKey, priority, labels, reuseId, signal }),
+          await app.start(workflow, input, { id, owner, fairnessKey, priority, labels, reuseId, withSignal: signal }),
           options,
         ),
       )
     })
 }
 
-function signalOf({ signal: name, signalValue, idempotencyKey }: StartFlags): StartOptions['signal'] {
+function signalOf({ signal: name, signalValue, idempotencyKey }: StartFlags): StartOptions['withSignal'] {
   if (name !== undefined) return { name, data: parseValue('--signal-value', signalValue), idempotencyKey }
   if (signalValue === undefined && idempotencyKey === undefined) return undefined
   throw invalidArgument('--signal', name, 'the name of the signal to which --signal-value and --idempotency-key belong')
 }
 
-/** Adds the stack trace of the failed step to a run's error, if the user may read the run's graph. */
-async function throwWithStack(run: { graph(): Promise<RunGraph> }, error: unknown): Promise<never> {
+/** Adds the stack trace of the failed step to a run's error, if the user may read the run's steps. */
+async function throwWithStack(run: { describe(): Promise<RunDescription> }, error: unknown): Promise<never> {
   if (!(error instanceof RejectedError) || error.code !== 'FAILED') throw error
-  const graph = await run.graph().catch(() => null)
-  const failure = graph?.nodes.find(({ name }) => name === graph.error?.step)?.failure
-  throw failure ? new RejectedError(error.code, { ...graph?.error, ...failure }) : error
+  const description = await run.describe().catch(() => null)
+  const failure = description?.steps.find(({ name }) => name === description.error?.step)?.failure
+  throw failure ? new RejectedError(error.code, { ...description?.error, ...failure }) : error
 }

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import type { GraphNode, HistoryEvent, Run, RunGraph, RunList } from '../../src/app/index.js'
+import type { HistoryEvent, Run, RunDescription, RunList, StepDescription } from '../../src/app/index.js'
 import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import { formatLabels } from '../../src/app/model/workflow/api/labels.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
@@ -86,8 +86,13 @@ export function inspectRunCommands(context: Context): Command[] {
       )
       .action(async (name: EntityName, options: AppCommandOptions & { format: string }) => {
         if (options.format === 'table') return showRun(context, name, options)
-        const graph = await withRun(context, name, options, (run) => run.graph())
-        await writeResult(terminal, options, graph, options.format === 'svg' ? await toSvg(graph) : toMermaid(graph))
+        const description = await withRun(context, name, options, (run) => run.describe())
+        await writeResult(
+          terminal,
+          options,
+          description,
+          options.format === 'svg' ? await toSvg(description) : toMermaid(description),
+        )
       }),
     runCommand('history', 'print the events of a run, oldest first').action(
       async (name: EntityName, options: AppCommandOptions) => {
@@ -224,7 +229,7 @@ function retryCommand(context: Context): Command {
       return showRun(context, singleRunOf(target, options), options, async (run) => {
         const retried = await run.retry(step, { force: options.force })
         if (retried > 0) return
-        const { status } = await run.graph()
+        const { status } = await run.describe()
         throw new RejectedError('INVALID_STATE', `${run.id} is ${status}, and has no task to retry`)
       })
     })
@@ -261,20 +266,20 @@ function showRun(
     const run = app.getRun(type, id)
     await change?.(run)
     if (options.wait) return writeJson(terminal, valueToJson((await run.result()) ?? null))
-    const graph = await run.graph()
-    if (options.json) return writeJson(terminal, valueToJson(graph))
-    await terminal.write(formatRun(graph))
-    const missingWorkers = missingHostWarning(graph, await readHosts(db, [appName], Date.now()))
+    const description = await run.describe()
+    if (options.json) return writeJson(terminal, valueToJson(description))
+    await terminal.write(formatRun(description))
+    const missingWorkers = missingHostWarning(description, await readHosts(db, [appName], Date.now()))
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
     // A step without a worker needs a host and no repair, as its error says.
-    const lacksWorker = graph.nodes.some(({ hasNoWorker }) => hasNoWorker)
-    if (graph.status === 'stuck' && !lacksWorker) terminal.note(`\n${repairAdvice(graph)}\n`)
+    const lacksWorker = description.steps.some(({ hasNoWorker }) => hasNoWorker)
+    if (description.status === 'stuck' && !lacksWorker) terminal.note(`\n${repairAdvice(description)}\n`)
   })
 }
 
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
-function repairAdvice({ workflow, id, round, nodes, stuckOn }: RunGraph): string {
-  if (nodes.some(({ type, status }) => type === 'function' && status === 'stuck'))
+function repairAdvice({ workflow, id, round, steps, stuckOn }: RunDescription): string {
+  if (steps.some(({ type, status }) => type === 'function' && status === 'stuck'))
     return 'Fix the code or roll it back, and the run goes on. Or use retry or restart: see `holdfast workflow --help`.'
   const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
@@ -290,7 +295,7 @@ function formatRun({
   updatedAt,
   input,
   result,
-  nodes,
+  steps: allSteps,
   parent,
   error,
   endingAs,
@@ -301,26 +306,26 @@ function formatRun({
   published = {},
   warnings = [],
   labels,
-}: RunGraph): string {
-  const steps = round === undefined ? nodes : recentSteps(nodes)
-  const rows = steps.map((node) => {
+}: RunDescription): string {
+  const steps = round === undefined ? allSteps : recentSteps(allSteps)
+  const rows = steps.map((step) => {
     const details = [
-      node.question && `question ${jsonOf(node.question)}`,
-      node.isUpdate && 'takes updates',
-      'value' in node && formatValue(node.value),
-      node.waitingFor && `waiting for the limit ${node.waitingFor}`,
-      node.error,
-      node.compensates && `compensates ${node.compensates}`,
-      node.progress && `progress ${jsonOf(node.progress.value)}`,
-      node.type === 'map' && node.children && `${node.children.completed} of ${node.children.total} completed`,
-      node.dueAt && `${dueText(node)} ${timeOf(node.dueAt)}`,
+      step.question && `question ${jsonOf(step.question)}`,
+      step.isUpdate && 'takes updates',
+      'value' in step && formatValue(step.value),
+      step.waitingFor && `waiting for the limit ${step.waitingFor}`,
+      step.error,
+      step.compensates && `compensates ${step.compensates}`,
+      step.progress && `progress ${jsonOf(step.progress.value)}`,
+      step.type === 'map' && step.children && `${step.children.completed} of ${step.children.total} completed`,
+      step.dueAt && `${dueText(step)} ${timeOf(step.dueAt)}`,
     ]
     return [
-      node.name,
-      stepKindOf(node),
-      node.children?.stuck ? 'child stuck' : node.status,
-      ...(round === undefined ? [node.execution] : []),
-      node.failures,
+      step.name,
+      stepKindOf(step),
+      step.children?.stuck ? 'child stuck' : step.status,
+      ...(round === undefined ? [step.execution] : []),
+      step.failures,
       oneLine(details.filter(Boolean).join('; ')),
     ]
   })
@@ -333,15 +338,15 @@ function formatRun({
   if (round) values.push(`times continued as new: ${round}`)
   for (const [name, value] of Object.entries(published)) values.push(`published ${name}: ${formatValue(value)}`)
   values.push(...formatUnreadSignals(unreadSignals, isFinished(status)), ...formatDiscardedSignals(discardedSignals))
-  const own = nodes.find(({ type }) => type === 'function')
+  const own = allSteps.find(({ type }) => type === 'function')
   // The failure is printed in full below the steps.
   if (own?.error && own.error !== own.failure?.message && !isFinished(status))
     values.push(`the function cannot go on: ${own.error}`)
-  if (round !== undefined && steps.length < nodes.length - 1)
+  if (round !== undefined && steps.length < allSteps.length - 1)
     values.push('earlier steps are left out: see holdfast workflow history')
   const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RESTART'] : []), 'FAILURES', 'VALUE OR ERROR']
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
-  const traces = [...nodes.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
+  const traces = [...allSteps.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
     failure
       ? `\n${failureLines(failure, `${type === 'function' ? workflow : name} threw `)
           .map(printable)
@@ -355,13 +360,13 @@ function formatRun({
 }
 
 /** Returns the open steps of a function, and its last finished ones. The function itself is not a step. */
-function recentSteps([, ...steps]: RunGraph['nodes']): RunGraph['nodes'] {
-  const isOpen = ({ status, compensates }: GraphNode) =>
+function recentSteps([, ...steps]: RunDescription['steps']): RunDescription['steps'] {
+  const isOpen = ({ status, compensates }: StepDescription) =>
     status === 'pending' ? compensates === undefined : ['waiting', 'running', 'retrying', 'stuck'].includes(status)
   return steps.filter((step, index) => isOpen(step) || index >= steps.length - FINISHED_STEPS_SHOWN)
 }
 
-function formatUnreadSignals(signals: NonNullable<RunGraph['unreadSignals']>, hasEnded: boolean): string[] {
+function formatUnreadSignals(signals: NonNullable<RunDescription['unreadSignals']>, hasEnded: boolean): string[] {
   const shown = signals.slice(0, SIGNALS_SHOWN).map(({ name, value, awaitsSuccessor }) => {
     const fate = awaitsSuccessor ? ' (waits for the next run)' : hasEnded ? ' (discarded)' : ''
     return `unread signal${fate}: ${name} ${formatValue(value ?? null)}`
@@ -369,7 +374,9 @@ function formatUnreadSignals(signals: NonNullable<RunGraph['unreadSignals']>, ha
   return signals.length > shown.length ? [...shown, `and ${signals.length - shown.length} more unread signals`] : shown
 }
 
-function formatDiscardedSignals({ total, last }: RunGraph['discardedSignals'] = { total: 0, last: [] }): string[] {
+function formatDiscardedSignals(
+  { total, last }: RunDescription['discardedSignals'] = { total: 0, last: [] },
+): string[] {
   const shown = last.slice(-SIGNALS_SHOWN).map(({ name, value, isTruncated, reason }) => {
     const data = isTruncated ? '(too large to keep)' : formatValue(value ?? null)
     return `discarded signal (${DISCARD_REASONS[reason]}): ${name} ${data}`
@@ -378,8 +385,8 @@ function formatDiscardedSignals({ total, last }: RunGraph['discardedSignals'] = 
 }
 
 /** Lists the child runs that matter most for each step. The history has all of them. */
-function formatChildren(nodes: RunGraph['nodes']): string {
-  const rows = nodes.flatMap(({ name, children }) => {
+function formatChildren(steps: RunDescription['steps']): string {
+  const rows = steps.flatMap(({ name, children }) => {
     if (children === undefined) return []
     const { workflow, failed, open, lastCompleted } = children
     return Object.entries({ failed, open, completed: lastCompleted ? [lastCompleted] : [] }).flatMap(([status, ids]) =>
@@ -391,7 +398,7 @@ function formatChildren(nodes: RunGraph['nodes']): string {
 }
 
 function formatEvent(event: HistoryEvent): string {
-  const { revision, timestamp, type, node = '', error = '', child = '', failure } = event
+  const { revision, timestamp, type, step = '', error = '', child = '', failure } = event
   const details = [
     child,
     event.limit ?? '',
@@ -400,7 +407,7 @@ function formatEvent(event: HistoryEvent): string {
     'value' in event ? formatValue(event.value) : '',
     changesOf(event),
   ]
-  return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
+  return [`${revision} ${timeOf(timestamp)} ${type} ${step}`.trim(), ...details.filter(Boolean)]
     .map(oneLine)
     .concat(failure ? failureLines(failure).map(printable) : [])
     .join('\n    ')

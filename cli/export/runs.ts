@@ -2,7 +2,7 @@ import { appLimits } from '../../src/app/model/entity/limits.js'
 import { EntityMachine } from '../../src/app/model/entity/machine.js'
 import { entityName, type ShardKey } from '../../src/app/model/entity/rows.js'
 import { decode } from '../../src/app/model/entity/values/values.js'
-import type { GraphNode } from '../../src/app/model/workflow/api/types.js'
+import type { StepDescription } from '../../src/app/model/workflow/api/types.js'
 import { genericWorkflow } from '../../src/app/model/workflow/definitions/definition.js'
 import { roundInputOf } from '../../src/app/model/workflow/jobs/function-work.js'
 import {
@@ -13,7 +13,7 @@ import {
   type ValueKey,
 } from '../../src/app/model/workflow/rows/large-values.js'
 import { isFinished, type RunEntityState } from '../../src/app/model/workflow/state/run.js'
-import { graphOf } from '../../src/app/model/workflow/views/run-views.js'
+import { describeRun } from '../../src/app/model/workflow/views/run-views.js'
 import { type LoadedRun, openStepList, PAGE_STEPS } from '../../src/app/runtime/storage/inspect/step-pages.js'
 import { isMissingRow } from '../../src/app/runtime/storage/journal-reader.js'
 import type { ValueStorage } from '../../src/app/runtime/storage/values/storage.js'
@@ -64,13 +64,13 @@ export class RunExporter {
       const { key, tail } = item
       const { run } = new EntityMachine(definition, key, tail, appLimits).state as RunEntityState
       if (run === undefined) continue
-      yield { key, run, graph: graphOf(shard.type, key.id, run), expired: new Set<string>() }
+      yield { key, run, description: describeRun(shard.type, key.id, run), expired: new Set<string>() }
     }
   }
 
-  async *#steps(exported: ExportedRun): AsyncGenerator<GraphNode> {
-    const { run, graph, expired } = exported
-    if (run.function === undefined) return yield* graph.nodes
+  async *#steps(exported: ExportedRun): AsyncGenerator<StepDescription> {
+    const { run, description, expired } = exported
+    if (run.function === undefined) return yield* description.steps
     try {
       const list = await openStepList(this.#snapshot, exported)
       for (let from = 0; from < list.total; from += PAGE_STEPS) yield* await list.read({ from, to: from + PAGE_STEPS })
@@ -81,7 +81,7 @@ export class RunExporter {
     }
   }
 
-  async #stepRecord(exported: ExportedRun, step: GraphNode): Promise<object> {
+  async #stepRecord(exported: ExportedRun, step: StepDescription): Promise<object> {
     return {
       run: exported.key.id,
       name: step.name,
@@ -96,27 +96,27 @@ export class RunExporter {
   }
 
   async #runRecord(exported: ExportedRun): Promise<object> {
-    const { run, graph } = exported
-    const { round = 0 } = graph
-    const input = await this.#contentOf(exported, 'input', graph.input)
+    const { run, description } = exported
+    const { round = 0 } = description
+    const input = await this.#contentOf(exported, 'input', description.input)
     const roundInput = round > 0 ? await this.#contentOf(exported, 'roundInput', roundInputOf(run)) : null
-    const result = await this.#contentOf(exported, 'result', graph.result)
+    const result = await this.#contentOf(exported, 'result', description.result)
     return {
-      id: graph.id,
-      version: graph.version,
-      status: graph.status,
-      startedAt: dateOf(graph.startedAt),
-      updatedAt: dateOf(graph.updatedAt),
-      labels: graph.labels,
+      id: description.id,
+      version: description.version,
+      status: description.status,
+      startedAt: dateOf(description.startedAt),
+      updatedAt: dateOf(description.updatedAt),
+      labels: description.labels,
       owner: run.owner,
-      parent: graph.parent,
+      parent: description.parent,
       input,
       round,
       roundInput,
       result,
-      error: graph.error,
-      published: graph.published,
-      unreadSignals: graph.unreadSignals ?? [],
+      error: description.error,
+      published: description.published,
+      unreadSignals: description.unreadSignals ?? [],
       expired: [...exported.expired],
     }
   }

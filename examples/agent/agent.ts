@@ -51,7 +51,7 @@ export const turn = workflow('turn', schemas, async (ctx, { user, messages }: Tu
 
 /** Frees the conversation of a turn that ran no `finally` block: it was terminated, or cancelled before it began. */
 export const verifyTurn = fn('verify-turn', { retention: '1h' }, async ({ app }, runId: string): Promise<void> => {
-  const { status } = await app.getRun('turn', runId).graph()
+  const { status } = await app.getRun('turn', runId).describe()
   if (status === 'running' || status === 'stuck') return
   await app.entity(Conversation, runId.slice(0, runId.lastIndexOf('/'))).finish(runId)
 })

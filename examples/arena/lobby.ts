@@ -1,4 +1,4 @@
-import { type Context, entity, RejectedError } from 'holdfast/app'
+import { type EntityContext, entity, RejectedError } from 'holdfast/app'
 import { Match, SEATS } from './match.js'
 
 /** How long the first player in the queue waits for others, before bots take the free seats. */
@@ -27,7 +27,7 @@ const events = {
   },
   released: (state: LobbyState, player: string) => void state.playing.delete(player),
 }
-type LobbyContext = Context<LobbyState, typeof events>
+type LobbyContext = EntityContext<LobbyState, typeof events>
 
 /** Knows who is online, and groups waiting players into matches. Its id is 'main'. */
 export const Lobby = entity(

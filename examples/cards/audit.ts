@@ -1,5 +1,5 @@
 import type { Holdfast } from 'holdfast'
-import { check } from 'holdfast/app'
+import { checkApp } from 'holdfast/app'
 import { Table, type TableState } from './table.js'
 import { FIRST_CHIPS, Wallet } from './wallet.js'
 
@@ -11,7 +11,7 @@ export async function audit(db: Holdfast) {
   const chips = { issued: 0, wallets: 0, tables: 0, messages: 0 }
   const sent = new Map<string, number>()
   const accepted = new Set<string>()
-  const { problems, warnings, commits } = await check(db, 'cards', {
+  const { problems, warnings, commits } = await checkApp(db, 'cards', {
     entities: [Table, Wallet],
     onEntity({ type, state, messages, calls, rejected }) {
       if (type === 'wallet') {

@@ -35,7 +35,7 @@ async function playUntilBroke(app: App, bot: Bot): Promise<void> {
     lastSituation = situation
     return situation !== before
   }
-  for await (const { value: view } of table.watch({ view: ['seat'], signal })) {
+  for await (const { value: view } of table.watch('seat', { signal })) {
     const seat = view.seats.find(({ player }) => player === name)
     if (seat === undefined) {
       if (view.seats.length === SEATS || !isNew(`sit ${view.round}`)) continue

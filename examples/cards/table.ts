@@ -1,4 +1,4 @@
-import { type Context, entity, RejectedError } from 'holdfast/app'
+import { type EntityContext, entity, RejectedError } from 'holdfast/app'
 import { z } from 'zod'
 import { kindOf, shuffled, strengthOf } from './cards.js'
 import { Wallet } from './wallet.js'
@@ -153,7 +153,7 @@ export const Table = entity(
   },
 )
 
-type TableContext = Context<TableState, typeof events>
+type TableContext = EntityContext<TableState, typeof events>
 
 function seatInTurn({ state, caller }: TableContext) {
   if (state.turn?.player !== caller) throw new RejectedError('NOT_YOUR_TURN')

@@ -32,8 +32,8 @@ export type {
   AppDefinitions,
   AppOptions,
   DeadLetter,
+  EntityHandle,
   EntityWatchOptions,
-  Handle,
   HandleMethods,
   HandleOptions,
   ListEntitiesOptions,
@@ -56,10 +56,10 @@ export { RejectedError } from './model/entity/calls/outcome.js'
 export { entity } from './model/entity/definition.js'
 export type { EntityIndex, Indexed, IndexRow, IndexValues } from './model/entity/indexes/types.js'
 export type {
-  Context,
   Creation,
   Entity,
   EntityBehavior,
+  EntityContext,
   EntityModel,
   EventOf,
   Immutable,
@@ -124,18 +124,18 @@ export type {
   CancelReason,
   ChildRunOptions,
   ChildRuns,
-  GraphNode,
   GraphOptions,
   HistoryEvent,
   IdReuse,
   Journal,
   Labels,
-  RunGraph,
+  RunDescription,
   RunOptions,
   RunStatus,
   SchedulingOptions,
   SignalStatus,
   StartSignal,
+  StepDescription,
   StepError,
   StepOutcome,
   StepType,
@@ -152,5 +152,5 @@ export { CancelledError } from './model/workflow/errors/cancelled-error.js'
 export { StepFailedError } from './model/workflow/errors/step-failed-error.js'
 export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'
 export { type AppConfig, defineApp } from './process/define-app.js'
-export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'
+export { type CheckedEntity, type CheckOptions, type CheckResult, checkApp } from './runtime/diagnostics/check.js'
 export { deleteApp } from './runtime/storage/app-deletion.js'

@@ -82,9 +82,9 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       return runHandle(context, { type, id })
     },
     async start(type: string, input?: unknown, ...rest: [RemoteStartOptions?]) {
-      expectOnlyOptions('start(workflow, input)', rest, 'id', 'signal')
-      const { id, signal } = rest[0] ?? {}
-      expectOnlyOptions('the signal of start', [signal], 'name', 'data')
+      expectOnlyOptions('start(workflow, input)', rest, 'id', 'withSignal')
+      const { id, withSignal: signal } = rest[0] ?? {}
+      expectOnlyOptions('withSignal', [signal], 'name', 'data')
       const fields = signal
         ? { op: 'signalWithStart', name: signal.name, body: { input, data: signal.data } }
         : { op: 'start', body: input }
@@ -165,14 +165,14 @@ function runHandle(context: ClientContext, address: Address): object {
 }
 
 function change(context: ClientContext, fields: RequestFields): Promise<unknown> {
-  return ask(context, fields, { isChange: true, timeoutMs: context.timeoutMs })
+  return ask(context, fields, { isWrite: true, timeoutMs: context.timeoutMs })
 }
 
 /** Makes a request that has one reply. Its body is copied at once, so that every attempt sends the same. */
 function ask(
   { requests }: ClientContext,
   fields: RequestFields,
-  { signal, ...options }: { isChange?: boolean; timeoutMs?: number; signal?: AbortSignal | undefined },
+  { signal, ...options }: { isWrite?: boolean; timeoutMs?: number; signal?: AbortSignal | undefined },
 ): Promise<unknown> {
   let onAbort = () => {}
   const reply = new Promise((onReply, onError) => {

@@ -28,7 +28,7 @@ export interface RequestSpec {
   /** Called for each attempt. */
   fields(): RequestFields
   /** A change gets an idempotency key, and stays in order with the other changes to its entity or run. */
-  readonly isChange?: boolean
+  readonly isWrite?: boolean
   /** Without it, the request is retried until it ends. */
   readonly timeoutMs?: number
   onReply(value: unknown): void
@@ -95,7 +95,7 @@ export class Requests {
     if (connection.status === 'closed') throw closedError()
     if (JSON.stringify(fields).length + ENVELOPE_LENGTH > MESSAGE_LENGTH_MAX)
       throw clientError('TOO_LARGE', `the request exceeds ${MESSAGE_LENGTH_MAX} characters; send less at once`)
-    const queueName = spec.isChange && fields.id !== undefined ? `${fields.type}/${fields.id}` : spec
+    const queueName = spec.isWrite && fields.id !== undefined ? `${fields.type}/${fields.id}` : spec
     const queue = this.#queues.get(queueName) ?? []
     const pending: Pending = { spec, queue, queueName, caller: connection.caller, failures: 0 }
     this.#queues.set(queueName, queue)
@@ -135,7 +135,7 @@ export class Requests {
       if (pending.n === undefined) {
         if (pending.cancelBackoff !== undefined || (pending.mustBeFirst && after !== undefined)) return
         if (this.#isForeign(pending)) return
-        if (pending.spec.isChange) pending.key ??= `${this.#randomText()}@${link.nowMs()}`
+        if (pending.spec.isWrite) pending.key ??= `${this.#randomText()}@${link.nowMs()}`
         pending.n = this.#nextNumber++
         pending.caller = caller
         pending.hasUpdate = false
@@ -148,7 +148,7 @@ export class Requests {
   }
 
   #isForeign({ spec, caller }: Pending): boolean {
-    return spec.isChange === true && caller !== undefined && caller !== this.connection.caller
+    return spec.isWrite === true && caller !== undefined && caller !== this.connection.caller
   }
 
   #randomText(): string {
@@ -247,7 +247,7 @@ export class Requests {
   /** An error describes only the last attempt of a change, so it is not passed on if another may have run. */
   #fail(pending: Pending, error: ClientError): void {
     const { spec, mayHaveRun, n } = pending
-    const isUnknown = spec.isChange && (mayHaveRun || n !== undefined) && !error.mayHaveBeenApplied
+    const isUnknown = spec.isWrite && (mayHaveRun || n !== undefined) && !error.mayHaveBeenApplied
     this.#remove(pending)
     spec.onError(isUnknown ? clientError('OUTCOME_UNKNOWN', `the request may have run: ${error.message}`) : error)
   }

@@ -313,7 +313,7 @@ export interface RemoteStartOptions<Signals = Record<string, unknown>> {
    */
   readonly id?: string | undefined
   /** Signals the run with this `id`, and first starts it if it does not exist. An existing run keeps its input. */
-  readonly signal?:
+  readonly withSignal?:
     | { [Name in keyof Signals & string]: { readonly name: Name; readonly data?: Signals[Name] } }[keyof Signals &
         string]
     | undefined

@@ -59,7 +59,7 @@ export interface AuthApi {
    * @returns The token, and its remaining lifetime in milliseconds.
    * @throws HoldfastError `INVALID_ARGUMENT` for the built-in user `root`, and without TLS.
    */
-  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; expiresIn: number }>
+  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; expiresInMs: number }>
   /** Lists all users and roles. */
   list(): Promise<{ users: readonly UserInfo[]; roles: readonly Role[] }>
   /** Creates or updates a user. */
@@ -104,7 +104,7 @@ export class AuthClient implements AuthApi {
   async login(options: { readonly app?: string | undefined } = {}) {
     expectOptions(options, { app: 'a string or undefined' })
     const { token, expiresInMs } = await this.#call('login', { app: options.app ?? null })
-    return { token, expiresIn: expiresInMs }
+    return { token, expiresInMs }
   }
 
   list() {

@@ -25,7 +25,7 @@ export async function checkReplay<Input, Result, Signals>(
   definition: Workflow<Input, Result, Signals>,
   journal: Journal | string | { readonly format: string },
 ): Promise<void> {
-  if (!isTask(definition) || !definition.isDurable)
+  if (!isTask(definition) || !definition.isWorkflowFunction)
     throw invalidArgument('the definition', definition, 'a workflow function, since graphs are never replayed')
   const recorded = journalFrom(journal)
   if (recorded === null)

@@ -28,9 +28,9 @@ it.each([
   simulated(async (cluster, _: string, open: Open) => {
     const call = open(cluster.db)
     for (const node of [1, 2, 3]) cluster.crash(node)
-    const start = cluster.clock.now()
+    const start = cluster.clock.nowMs()
     const outcomes = await Promise.allSettled([call(), call(), call()])
-    expect(cluster.clock.now() - start).toBeLessThan(6_000)
+    expect(cluster.clock.nowMs() - start).toBeLessThan(6_000)
     expect(outcomes.slice(1)).toMatchObject(
       Array(2).fill({ reason: { code: 'UNAVAILABLE', mayHaveBeenApplied: false } }),
     )

@@ -10,7 +10,7 @@ export function simulated<Args extends unknown[]>(body: (cluster: SimulatedClust
   return async (...args: Args): Promise<void> => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     const realNow = Date.now
-    Date.now = () => Math.floor(cluster.clock.now())
+    Date.now = () => Math.floor(cluster.clock.nowMs())
     try {
       await cluster.run(() => body(cluster, ...args), { timeout: '1h' })
     } finally {

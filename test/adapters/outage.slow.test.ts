@@ -33,9 +33,9 @@ describe.each<[string, (db: Holdfast) => Promise<unknown>]>([
       await crashAll(cluster)
       for (const pauseMs of [0, 10, 500, 5_000]) {
         await clock.sleep(pauseMs)
-        const startMs = clock.now()
+        const startMs = clock.nowMs()
         await expect(call(db)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-        expect(clock.now() - startMs).toBeLessThan(100)
+        expect(clock.nowMs() - startMs).toBeLessThan(100)
       }
       for (const node of NODES) cluster.restart(node)
       await clock.sleep('2s')

@@ -58,7 +58,7 @@ const Cart = entity(
 
 const IN_MESSAGES: readonly Mistake[] = [
   ['send', (ctx) => ctx.send(Cart, 'a', 'add', 'pen'), 'write ctx.send(Type, id).command'],
-  ['send(…).start', (ctx) => ctx.send(greet, 'a').start('Ann', 'tenant', 'two'), EXTRA],
+  ['send(…).start', (ctx) => ctx.send(greet, 'a').start('Ann', {}, 'two'), EXTRA],
   ['send(…).signal', (ctx) => ctx.send(greet, 'a').signal('go', 'one', 2), 'extra argument 2'],
 ]
 
@@ -108,7 +108,8 @@ const MISSING_IN_FUNCTIONS: readonly Mistake[] = [
 const IN_APPS: readonly Mistake[] = [
   ['entity', (app) => app.entity(Cart, 'one', 'two'), EXTRA],
   ['deleteEntity', (app) => app.deleteEntity(Cart, 'one', 'two'), EXTRA],
-  ['entity(…).watch', (app) => app.entity(Cart, 'a').watch({ view: ['values'] }, ignore), 'for await'],
+  ['entity(…).watch', (app) => app.entity(Cart, 'a').watch('values', ignore), 'for await'],
+  ['entity(…).watchEvents', (app) => app.entity(Cart, 'a').watchEvents(ignore), 'for await'],
   ['getRun', (app) => app.getRun(greet, 'one', 'two'), EXTRA],
   ['start', (app) => app.start(greet, 'one', 'two'), 'the options is "two"'],
   ['start with a date', (app) => app.start(greet, 'one', new Date(0)), 'the options is "1970'],
@@ -151,14 +152,15 @@ const IN_TABLES: readonly Mistake[] = [
 const IN_PAGES: readonly Mistake[] = [
   ['entity', (client) => client.entity('cart', 'one', 'two'), 'entity(type, id) got an extra argument'],
   ['getRun', (client) => client.getRun('greet', 'one', 'two'), 'getRun(workflow, id) got an extra argument'],
-  ['start', (client) => client.start('greet', 'one', 2), 'its options are { id, signal }'],
+  ['start', (client) => client.start('greet', 'one', 2), 'its options are { id, withSignal }'],
   [
     'start with an object',
     (client) => client.start('greet', 'one', { id: 'a', count: 2 }),
-    'its options are { id, signal }',
+    'its options are { id, withSignal }',
   ],
   ['getRun(…).signal', (client) => client.getRun('greet', 'a').signal('go', 1, 2), 'signal(name, data) got'],
-  ['entity(…).watch', (client) => client.entity('cart', 'a').watch('values', 1, ignore), 'watch([view, ...args]'],
+  ['entity(…).watch', (app) => app.entity(Cart, 'a').watch('values', ignore), 'for await'],
+  ['entity(…).watchEvents', (app) => app.entity(Cart, 'a').watchEvents(ignore), 'for await'],
   ['entity(…).live.setInput', (client) => client.entity('room', 'a').live.setInput(1, 2), 'setInput(value) got'],
   ['useView', (client) => untyped(useView)(client.entity('cart', 'a'), 'values', 1), 'useView(entity, [view'],
 ]

@@ -57,7 +57,7 @@ async function useTab(client: Client<Config>) {
   // @ts-expect-error The data is a number.
   await tab.update('add', '1')
   // @ts-expect-error The data is a number.
-  await client.start('tab', 1, { id: 'a', signal: { name: 'tip', data: true } })
+  await client.start('tab', 1, { id: 'a', withSignal: { name: 'tip', data: true } })
 }
 
 function useBoard(client: Client<Config>) {

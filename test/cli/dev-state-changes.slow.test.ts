@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream'
 import { describe, expect, it, vi } from 'vitest'
 import { type ConflictPolicy, ConflictPrompt } from '../../cli/dev/conflict-prompt.js'
 import { type Conflict, deployWithStateChanges } from '../../cli/dev/state-changes.js'
-import { check, entity, RejectedError, workflow } from '../../src/app/index.js'
+import { checkApp, entity, RejectedError, workflow } from '../../src/app/index.js'
 import { setStopped } from '../../src/platform/deploy/operations.js'
 import { SETTINGS } from '../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../sim/serverless/platform.js'
@@ -75,7 +75,7 @@ function inSession(body: (session: Awaited<ReturnType<typeof openSession>>) => P
       for (const [name, value] of Object.entries(STORED)) await session.user('ann', type).set({ [name]: value })
     await body(session)
     expect(await session.user('ann', 'other').query('state')).toEqual(STORED)
-    expect((await check(platform.db, APP, { modules: [userOf(first)] })).problems).toEqual([])
+    expect((await checkApp(platform.db, APP, { modules: [userOf(first)] })).problems).toEqual([])
   })
 }
 

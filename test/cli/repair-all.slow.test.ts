@@ -65,7 +65,7 @@ async function startTwo(name: string, status: string) {
   const ids = [`${batch}a`, `${batch}b`]
   const runs = await Promise.all(ids.map((id) => app.start(name, id, { id, labels: { batch } })))
   const statusOf = (run: (typeof runs)[number]) =>
-    run.graph().then(
+    run.describe().then(
       ({ status }) => status,
       ({ code }) => code,
     )
@@ -108,7 +108,7 @@ describe('with --all', () => {
 describe('after a host has started with changed code', () => {
   beforeAll(async () => {
     const runs = await Promise.all(['paid-1', 'paid-2', 'free'].map((id) => app.start('plan', undefined, { id })))
-    for (const run of runs) await vi.waitUntil(async () => (await run.graph()).nodes.at(-1)!.name === 'end', WAIT)
+    for (const run of runs) await vi.waitUntil(async () => (await run.describe()).steps.at(-1)!.name === 'end', WAIT)
     await app.close()
     app = await host('bill')
     await vi.waitUntil(async () => (await app.listRuns({ workflow: 'plan' }).counts()).unchecked === 0, WAIT)

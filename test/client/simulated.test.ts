@@ -23,7 +23,7 @@ it('50 calls, scans and watches share one abort listener, and the signal ends th
   await cluster.run(async () => {
     await cluster.host({ name: 'test', entities: [Counter] })
     const counter = (await cluster.app({ name: 'test' })).entity(Counter, 'a')
-    const entityWatches = fifty(() => consume(counter.watch({ view: ['value'], signal })))
+    const entityWatches = fifty(() => consume(counter.watch('value', { signal })))
     const watches = fifty(() => consume(db.watch({ signal })))
     await clock.sleep(2_000)
     const calls = [watches, fifty(() => db.put('a', 1, { signal })), fifty(() => consume(db.scan({ signal })))]
@@ -63,9 +63,9 @@ it('duration options accept strings', async () => {
   const cluster = simulate({ seed: 1 })
   const { db, clock } = cluster
   const secondsOf = async (action: Promise<unknown>) => {
-    const startMs = clock.now()
+    const startMs = clock.nowMs()
     await action
-    return Math.round((clock.now() - startMs) / 1_000)
+    return Math.round((clock.nowMs() - startMs) / 1_000)
   }
   await cluster.run(async () => {
     await db.cluster.configure({ deadAfter: '2m' }, { timeout: '1m' })

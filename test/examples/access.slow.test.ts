@@ -74,7 +74,7 @@ class Site {
     const ids = await example.prepare(app, example.callers.victim)
     const site = new Site(example, app, attemptsOn(exposures), ids)
     // Messages create some of the data a little later, and indexes are built after the start.
-    const reads = site.attempts.filter(({ isChange, transport }) => !isChange && transport === 'HTTP')
+    const reads = site.attempts.filter(({ isWrite, transport }) => !isWrite && transport === 'HTTP')
     await vi.waitFor(async () => expect(await site.unusable(reads)).toEqual([]), WAIT)
     return site
   }

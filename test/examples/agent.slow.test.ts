@@ -91,9 +91,9 @@ describe('the support agent', () => {
     const { cluster, conversationOf, until } = await start()
     const calls: { tenant: string; startMs: number; endMs: number }[] = []
     vi.spyOn(model, 'reply').mockImplementation(async ([question]) => {
-      const startMs = cluster.clock.now()
+      const startMs = cluster.clock.nowMs()
       await cluster.clock.sleep(1_500)
-      calls.push({ tenant: question!.text, startMs, endMs: cluster.clock.now() })
+      calls.push({ tenant: question!.text, startMs, endMs: cluster.clock.nowMs() })
       return { role: 'assistant', text: 'Hello', calls: [] }
     })
     await cluster.run(async () => {

@@ -10,7 +10,7 @@ import { INITIAL_STOCK } from '../../examples/shop/stock.js'
 import { ownerOf, workerOf } from '../app/runtime/workflows/fixtures.js'
 
 const { Account, Cart, checkout, eraseCustomer, migrate, Stock } = definitions
-type Checkout = Pick<Run, 'graph'>
+type Checkout = Pick<Run, 'describe'>
 
 const LINES: Line[] = [
   { sku: 'notebook', quantity: 1 },
@@ -45,7 +45,7 @@ function installCarrier({ clock }: SimulatedCluster) {
 }
 
 async function nodeOf(run: Checkout, step: string) {
-  return (await run.graph()).nodes.find(({ name }) => name === step)
+  return (await run.describe()).steps.find(({ name }) => name === step)
 }
 
 async function hasReached(run: Checkout, step: string): Promise<boolean> {
@@ -182,8 +182,8 @@ describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i',
     const first = await app.start(checkout, ORDER)
     await first.signal('confirm', TERMS)
     await first.result(WAIT)
-    const [, ...nodes] = (await first.graph()).nodes
-    const steps = nodes.filter((node) => node.compensates === undefined).map(({ name }) => name)
+    const [, ...nodes] = (await first.describe()).steps
+    const steps = nodes.filter((step) => step.compensates === undefined).map(({ name }) => name)
     expect(steps).toHaveLength(9)
     const [owner, worker] = [hosts[0]!, hosts[1]!]
     await owner.restart({ modules: [ownerOf(checkout)] })
@@ -238,7 +238,7 @@ describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i',
       await cancelled.retry()
       await kill()
       await expect(cancelled.result(WAIT)).rejects.toMatchObject({ code: 'CANCELLED' })
-      const { startedAt, updatedAt } = await cancelled.graph()
+      const { startedAt, updatedAt } = await cancelled.describe()
       expect(updatedAt - startedAt).toBeGreaterThan(86_400_000)
       await buy('paid', LINES)
       await app.entity(Account, 'ann').credit(10_000)

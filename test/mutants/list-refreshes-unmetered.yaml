@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/host/lists/refresh-queue.ts
     text: |-
-      payers.every(
+      memoryAccounts.every(
     replacement: |-
-      payers.some(
+      memoryAccounts.some(

@@ -2,7 +2,7 @@ breaks: a late message creates no replica of an absorbed range, even if the meta
 standsFor: a voter that is recreated without its votes
 killedBy:
   test: test/store/replicas/dropped-tombstones
-  title: a late request does not recreate the voter that a skipped split had given it
+  title: a removed replica never returns after a skipped split, or it could vote twice
 edits:
   - file: src/store/replicas/background/merges/tombstone-collector.ts
     text: |-

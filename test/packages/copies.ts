@@ -91,7 +91,7 @@ export function copiesSuite(): void {
     const client = await other.connect({ endpoints: cluster.endpoints, timeout: '1m' })
     onTestFinished(() => client.close())
     await (await host({ entities: [Counter] }, client)).entity(Counter, 'a').add(1)
-    expect(await own.check(client, `app-${apps}`, { entities: [Counter] })).toMatchObject({ problems: [] })
+    expect(await own.checkApp(client, `app-${apps}`, { entities: [Counter] })).toMatchObject({ problems: [] })
   })
 
   it("a transaction rejects a call of the other copy's client", async () => {

@@ -135,7 +135,7 @@ describe('a simulated cluster for users', () => {
 
   it('has virtual time: a minute passes immediately', async () => {
     const cluster = simulate({ seed: 4, nodes: 1 })
-    const before = cluster.clock.now()
+    const before = cluster.clock.nowMs()
     const fired: string[] = []
     await cluster.run(
       async () => {
@@ -148,7 +148,7 @@ describe('a simulated cluster for users', () => {
       { timeout: 120_000 },
     )
     expect(fired).toEqual(['early', 'late'])
-    expect(cluster.clock.now() - before).toBeGreaterThanOrEqual(60_000)
+    expect(cluster.clock.nowMs() - before).toBeGreaterThanOrEqual(60_000)
   })
 })
 

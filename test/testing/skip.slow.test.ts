@@ -44,16 +44,16 @@ describe('cluster.skip', () => {
       const durations = [10_000, 140_000, DAY_MS / 2, DAY_MS - 5_000, DAY_MS + 5_000]
       const runs = await Promise.all(durations.map((ms) => app.start(nap, ms)))
       await cluster.skip('1d')
-      const statuses = await Promise.all(runs.map(async (run) => (await run.graph()).status))
+      const statuses = await Promise.all(runs.map(async (run) => (await run.describe()).status))
       expect(statuses).toEqual(['completed', 'completed', 'completed', 'completed', 'running'])
       expect(await runs[3]!.result()).toBeLessThan(DAY_MS - 4_000)
     }))
 
   it.each([5_000, 100_000, DAY_MS])('advances the clock by exactly %i ms', (ms) =>
     withCluster(1, async (cluster) => {
-      const startMs = cluster.clock.now()
+      const startMs = cluster.clock.nowMs()
       await cluster.skip(ms)
-      expect(cluster.clock.now() - startMs).toBe(ms)
+      expect(cluster.clock.nowMs() - startMs).toBe(ms)
     }),
   )
 

@@ -1,5 +1,5 @@
 // Auctions with an index, and the same entity type without one.
-import { type Context, entity } from '../../../src/app/index.js'
+import { type EntityContext, entity } from '../../../src/app/index.js'
 
 export const TENANTS = 10
 export const SHARDS = 64
@@ -22,8 +22,8 @@ const events = {
   },
 }
 const commands = {
-  bid: (ctx: Context<State, typeof events>) => ctx.emit('bid'),
-  visit: (ctx: Context<State, typeof events>) => ctx.emit('visited'),
+  bid: (ctx: EntityContext<State, typeof events>) => ctx.emit('bid'),
+  visit: (ctx: EntityContext<State, typeof events>) => ctx.emit('visited'),
 }
 
 export const Auction = entity(

@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { entity, graph, task } from '../../../src/app/index.js'
 
-export const step = task('step', { concurrency: 1_000 }, (_, ...inputs: number[]) => inputs.reduce((a, b) => a + b, 1))
+export const step = task('step', { concurrencyPerHost: 1_000 }, (_, ...inputs: number[]) =>
+  inputs.reduce((a, b) => a + b, 1),
+)
 
 /** Runs `steps` tasks in sequence, and returns that number. */
 export const chain = graph('chain', (w, steps: number) => {
@@ -38,5 +40,5 @@ export const ExecutionCounter = entity(
 )
 
 /** A task with few slots, so that the fairness benchmark can build up a backlog. */
-export const slowTask = task('scarce', { concurrency: 4 }, () => sleep(100))
+export const slowTask = task('scarce', { concurrencyPerHost: 4 }, () => sleep(100))
 export const queued = graph('queued', (w) => w.run(slowTask))

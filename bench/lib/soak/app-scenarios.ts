@@ -18,7 +18,7 @@ async function useTicket(app: App, n: number): Promise<void> {
   const owner = `user${n}`
   const ticket = app.entity(Ticket, `t${n}`)
   await ticket.open(owner)
-  for await (const { value } of ticket.watch({ view: ['owner'] })) if (value === owner) break
+  for await (const { value } of ticket.watch('owner')) if (value === owner) break
   const { rows } = await app.index(Ticket, 'byOwner').scanPage({ prefix: [owner] })
   equal(rows.length, 1)
   await ticket.close()

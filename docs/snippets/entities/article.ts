@@ -28,7 +28,7 @@ export const Article = entity(
 
 export async function followTitle(app: App, id: string, show: (text: string) => void) {
   const article = app.entity(Article, id)
-  for await (const { value, notFound } of article.watch({ view: ['title'] })) {
+  for await (const { value, notFound } of article.watch('title')) {
     show(notFound ? 'There is no such article.' : value)
   }
 }

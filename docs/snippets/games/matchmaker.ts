@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { type Context, entity } from 'holdfast/app'
+import { type EntityContext, entity } from 'holdfast/app'
 import { Room } from './room.js'
 
 export interface Queue {
@@ -36,7 +36,7 @@ export const Matchmaker = entity(
   },
 )
 
-function openRoom(ctx: Context<Queue, typeof events>): void {
+function openRoom(ctx: EntityContext<Queue, typeof events>): void {
   ctx.send(Room, ctx.state.room!).openFor([...ctx.state.players])
   ctx.emit('matched')
   ctx.cancelTimer('stopWaiting')

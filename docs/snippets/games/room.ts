@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto'
-import { type Context, cloneValue, entity, type Immutable, RejectedError } from 'holdfast/app'
+import { cloneValue, type EntityContext, entity, type Immutable, RejectedError } from 'holdfast/app'
 import { z } from 'zod'
 
 const SEATS = 4
@@ -22,7 +22,7 @@ const events = {
   },
 }
 
-type RoomContext = Context<RoomState, typeof events>
+type RoomContext = EntityContext<RoomState, typeof events>
 
 function seatOf(state: Immutable<RoomState>, player: string | null) {
   return state.seats.find((seat) => seat.player === player)

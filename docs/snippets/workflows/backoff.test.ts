@@ -6,11 +6,11 @@ it('only five of 100 queued jobs reach a provider that answers 429, and all fini
   const cluster = simulate({ seed: 1, nodes: 1 })
   await cluster.run(async () => {
     const app = await cluster.host({ name: 'shop', modules: [translate] })
-    const busyUntil = cluster.clock.now() + 10_000
+    const busyUntil = cluster.clock.nowMs() + 10_000
     let refusals = 0
     vi.spyOn(provider, 'translate').mockImplementation(async (text) => {
       await cluster.clock.sleep('200ms')
-      if (cluster.clock.now() >= busyUntil) return new Response(text)
+      if (cluster.clock.nowMs() >= busyUntil) return new Response(text)
       refusals++
       return new Response(null, { status: 429, headers: { 'retry-after': '10' } })
     })

@@ -22,7 +22,7 @@ it('revises a document one run at a time', async () => {
     const app = await cluster.host({ name: 'assistant', modules: [assistant] })
     await app.start(revise, 'plan')
     const second = await app.start(revise, 'plan')
-    expect((await second.graph()).waitingFor).toBe('per-document/plan')
+    expect((await second.describe()).waitingFor).toBe('per-document/plan')
     expect(await second.result()).toBe('summarize plan')
   })
 })

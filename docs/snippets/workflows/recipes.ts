@@ -119,7 +119,7 @@ export const mailbox = workflow('mailbox', async (ctx) => {
 })
 
 export async function enqueue(app: App, user: string, text: string): Promise<void> {
-  await app.start(mailbox, undefined, { id: user, signal: { name: 'message', data: text } })
+  await app.start(mailbox, undefined, { id: user, withSignal: { name: 'message', data: text } })
 }
 
 export const digest = workflow('digest', async (ctx, user: string) => {
@@ -133,7 +133,7 @@ export const digest = workflow('digest', async (ctx, user: string) => {
 })
 
 export async function notify(app: App, user: string, text: string): Promise<void> {
-  await app.start(digest, user, { id: user, reuseId: 'ifEnded', signal: { name: 'event', data: text } })
+  await app.start(digest, user, { id: user, reuseId: 'ifEnded', withSignal: { name: 'event', data: text } })
 }
 
 export const reindex = workflow('reindex', async (ctx) => {
@@ -149,5 +149,5 @@ export const reindex = workflow('reindex', async (ctx) => {
 })
 
 export async function onChange(app: App, site: string, page: string): Promise<void> {
-  await app.start(reindex, undefined, { id: site, reuseId: 'ifEnded', signal: { name: 'changed', data: page } })
+  await app.start(reindex, undefined, { id: site, reuseId: 'ifEnded', withSignal: { name: 'changed', data: page } })
 }

@@ -18,7 +18,7 @@ export const approve = task('approve', (_, verdict: { ok: boolean }, contract: s
   return `signed ${contract}`
 })
 
-export const notify = task('notify', { concurrency: 10 }, (_, seller: Seller, signed: string | undefined) => {
+export const notify = task('notify', { concurrencyPerHost: 10 }, (_, seller: Seller, signed: string | undefined) => {
   if (seller.email.includes(' ')) throw new NonRetryableError(`invalid email address: ${seller.email}`)
   return `to ${seller.email}: ${signed ?? 'sorry'}`
 })

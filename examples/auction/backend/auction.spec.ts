@@ -42,7 +42,7 @@ it('sells a lamp although its host crashes, and then erases the buyer', async ()
     await lamp.as(ANN).pay('test-valid')
     host.crash()
     await host.restart()
-    for await (const { value } of lamp.watch({ view: ['page'] })) if (value?.status === 'paid') break
+    for await (const { value } of lamp.watch('page')) if (value?.status === 'paid') break
     await app.getRun(payment, 'lamp@acme/auction:payment-1~1').result()
     expect(await paymentsOf(app, { tenant: 'acme' })).toMatchObject({ completed: 1 })
 

@@ -16,7 +16,7 @@ export interface OpenWork {
   finish(caller: Caller, id: string): Promise<unknown>
 }
 
-const hasStatus = (run: Run, status: string) => becomes(async () => (await run.graph()).status, status)
+const hasStatus = (run: Run, status: string) => becomes(async () => (await run.describe()).status, status)
 /** An id has the name of its batch, which is that of the release that opens it. */
 const isOfOldRelease = (id: string) => id.includes('-old-')
 const hasTried = (caller: Caller, gate: string) => becomes(() => caller.countKeys('keys', gate), 1)
@@ -320,7 +320,7 @@ export const RUNS: Record<string, OpenWork> = {
 }
 
 async function childOf(caller: Caller, parent: Run): Promise<Run> {
-  const openChildren = async () => (await parent.graph()).nodes.flatMap(({ children }) => children?.open ?? [])
+  const openChildren = async () => (await parent.describe()).steps.flatMap(({ children }) => children?.open ?? [])
   await becomes(async () => (await openChildren()).length, 1)
   return caller.run('fragile', (await openChildren())[0]!)
 }

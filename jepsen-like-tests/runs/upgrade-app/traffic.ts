@@ -67,8 +67,8 @@ export class Traffic {
   }
 
   async #watch(): Promise<void> {
-    const options = { view: ['statement'] as ['statement'], signal: this.#abort.signal } as const
-    for await (const { value } of this.caller.account(this.#prefix).watch(options)) this.#statement = value
+    const updates = this.caller.account(this.#prefix).watch('statement', { signal: this.#abort.signal })
+    for await (const { value } of updates) this.#statement = value
   }
 
   #fail(error: unknown): void {

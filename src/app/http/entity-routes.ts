@@ -73,6 +73,6 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   })
   // A stream that resumes ignores Last-Event-ID, because every watch starts with the current value. After a restore
   // from a backup, that id may even be a revision that the entity has not reached.
-  const options = { view, signal: exchange.signal, visitor: exchange.ticket.visitor }
-  await sendStream(exchange, { updates: handle.watch(options), access, action })
+  const options = { signal: exchange.signal, visitor: exchange.ticket.visitor }
+  await sendStream(exchange, { updates: handle.watch(view, options), access, action })
 }

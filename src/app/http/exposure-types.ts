@@ -83,7 +83,7 @@ type HandlerAccess<Operation extends 'command' | 'view', Handlers, Names> = Name
 
 type OperationAccess<Target, Operation> = Operation extends 'start'
   ? AccessTo<Operation, undefined, Field<Field<Target, 'parsedTypes'>, 'input'>>
-  : Operation extends 'result' | 'output' | 'graph' | 'history' | 'journal'
+  : Operation extends 'result' | 'output' | 'describe' | 'history' | 'journal'
     ? AccessTo<Operation, undefined, undefined>
     : Operation extends RunOperation
       ? AccessTo<Operation, undefined, Readonly<Record<string, unknown>>>

@@ -18,7 +18,7 @@ const PARAMETERS = {
     schema: { type: 'array', items: STRING },
   },
   since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },
-  after: { in: 'query', description: 'The "next" of the previous page, or the id of the last event of a stream.' },
+  after: { in: 'query', description: 'The id of the last event of the stream that was received.' },
   'Last-Event-ID': { in: 'header', description: 'The id of the last event that the client has received.' },
   question: { in: 'query', description: 'The question that the signal answers. It must be open and unanswered.' },
   child: { in: 'query', description: 'Selects the output of a descendant, by the field "child" of a child event.' },

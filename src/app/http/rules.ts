@@ -9,7 +9,7 @@ export type RunOperation =
   | 'result'
   | 'output'
   | 'list'
-  | 'graph'
+  | 'describe'
   | 'history'
   | 'journal'
   | 'cancel'
@@ -25,7 +25,7 @@ export const RUN_PERMISSIONS = {
   result: 'view',
   output: 'view',
   list: 'inspect',
-  graph: 'inspect',
+  describe: 'inspect',
   history: 'inspect',
   journal: 'inspect',
   cancel: 'repair',

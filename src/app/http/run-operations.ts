@@ -67,8 +67,8 @@ export function prepareStart(
   // it gets none. A chosen id gets one even if that is `never`, because the handle then stays with the run that it has
   // started. A retry that outlives that run thus cannot wait for the result of another caller's run.
   const reuseId = request.id === '' ? undefined : policy
-  const signal = message && { name: message.name, data: prepared?.message.sent, idempotencyKey: key?.text }
-  const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, signal }
+  const withSignal = message && { name: message.name, data: prepared?.message.sent, idempotencyKey: key?.text }
+  const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, withSignal }
   const run = context.app.getRun(workflow.type, id) as RunHandle
   access.claimRun(id)
   return {

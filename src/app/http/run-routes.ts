@@ -117,10 +117,23 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
       ]
     case 'list':
       return [
-        { ...get, path: '', summary: 'List runs', parameters: ['status', 'label', 'since', 'after'], serve: serveList },
+        {
+          ...get,
+          path: '',
+          summary: 'List runs',
+          parameters: ['status', 'label', 'since', 'cursor'],
+          serve: serveList,
+        },
       ]
-    case 'graph':
-      return [{ ...get, path: '/:id', summary: 'Get the steps', serve: (context) => serveRead(context, operation) }]
+    case 'describe':
+      return [
+        {
+          ...get,
+          path: '/:id',
+          summary: 'Get the status and the steps',
+          serve: (context) => serveRead(context, operation),
+        },
+      ]
     case 'history':
     case 'journal':
       return [{ ...get, summary: `Get the ${operation}`, serve: (context) => serveRead(context, operation) }]
@@ -130,7 +143,7 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
 }
 
 function repairRoute(
-  operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history' | 'journal'>,
+  operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'describe' | 'history' | 'journal'>,
 ): RunRoute {
   const endsRun = operation === 'cancel' || operation === 'terminate'
   const takesForce = operation === 'retry' || operation === 'restart'
@@ -277,7 +290,7 @@ async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: 
 
 async function serveRead(
   { app, exchange, access, workflow, id }: RunContext,
-  operation: 'graph' | 'history' | 'journal',
+  operation: 'describe' | 'history' | 'journal',
 ) {
   await access.admit()
   await access.authorize({ operation, id }, { waitMs: 0 })
@@ -290,21 +303,25 @@ async function serveList({ app, exchange, access, workflow, query }: RunContext)
   await access.admit()
   const labels = parseLabels(query.getAll('label'))
   await access.authorize({ operation: 'list', id: '', input: labels ?? {} })
-  const { status, since, after } = Object.fromEntries(query)
-  const cursor = after === undefined ? undefined : /^(\d+):(.+)$/s.exec(after)
-  if (cursor === null) throw invalidArgument('after', after, 'the "next" of the previous page')
+  const { status, since, cursor } = Object.fromEntries(query)
   const page = app.listRuns({
     workflow: workflow.type,
     status: status as RunStatus | undefined,
     labels,
     since: since === undefined ? undefined : Number(since),
-    after: cursor && { updatedAt: Number(cursor[1]), id: cursor[2]! },
+    after: cursor === undefined ? undefined : parseRunCursor(cursor),
     limit: PAGE_RUNS,
   })
   const runs: RunSummary[] = []
   for await (const run of page) runs.push(run)
   const last = runs[PAGE_RUNS - 1]
-  await exchange.sendJson(200, { runs, next: last === undefined ? null : `${last.updatedAt}:${last.id}` })
+  await exchange.sendJson(200, { runs, cursor: last === undefined ? null : `${last.updatedAt}:${last.id}` })
+}
+
+function parseRunCursor(cursor: string): Pick<RunSummary, 'id' | 'updatedAt'> {
+  const [, updatedAt, id] = /^(\d+):(.+)$/s.exec(cursor) ?? []
+  if (id === undefined) throw invalidArgument('cursor', cursor, 'the "cursor" of the previous page')
+  return { id, updatedAt: Number(updatedAt) }
 }
 
 function keyOf({ exchange, access }: RunContext): { text: string } | undefined {

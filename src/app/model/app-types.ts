@@ -193,7 +193,7 @@ export interface HandleOptions {
   readonly idempotencyKey?: string | undefined
 }
 
-/** The options common to all modes of `watch`. */
+/** The options of {@link HandleMethods.watch} and {@link HandleMethods.watchEvents}. */
 export interface EntityWatchOptions {
   /**
    * Resumes after this revision, which normally comes from the last update received.
@@ -205,8 +205,10 @@ export interface EntityWatchOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The name of a view with its arguments. */
-export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[Name]>]
+/** A view with its arguments, as in `['page', 2]`. For a view that needs none, its name is enough. */
+export type ViewCall<V, Name extends keyof V> =
+  | readonly [Name, ...Arguments<V[Name]>]
+  | (Name & ([] extends Arguments<V[Name]> ? unknown : never))
 
 /**
  * What the watch of a view yields. If the option `createdBy` of the type, `By`, lists commands, an update can have
@@ -221,9 +223,9 @@ export type WatchedValue<Value, By = 'any'> = By extends readonly unknown[]
  */
 export interface HandleMethods<S, E, C, V, By = 'any'> {
   /** Returns a handle whose commands and `perCaller` views see this name as `ctx.caller`. The name cannot contain `/`. */
-  as(caller: string): Handle<S, E, C, V, By>
+  as(caller: string): EntityHandle<S, E, C, V, By>
   /** Returns a handle with these options changed. The original handle is not affected. */
-  withOptions(options: HandleOptions): Handle<S, E, C, V, By>
+  withOptions(options: HandleOptions): EntityHandle<S, E, C, V, By>
   /**
    * Evaluates a view. By default the result is linearizable: it reflects every call that completed before the query.
    *
@@ -251,11 +253,13 @@ export interface HandleMethods<S, E, C, V, By = 'any'> {
    *
    * @example
    * ```ts
-   * for await (const { revision, value } of counter.watch({ view: ['count'] })) console.log(revision, value)
+   * for await (const { revision, value } of counter.watch('count')) console.log(revision, value)
+   * for await (const { value } of room.watch(['page', 2], { signal })) console.log(value)
    * ```
    */
   watch<Name extends keyof V & string>(
-    options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
+    view: ViewCall<NoInfer<V>, Name>,
+    options?: EntityWatchOptions,
   ): AsyncIterable<WatchedValue<Immutable<Result<V[Name]>>, By>>
   /**
    * Yields the events of every commit that has any, in order and without gaps. A commit that deletes the entity is
@@ -263,8 +267,8 @@ export interface HandleMethods<S, E, C, V, By = 'any'> {
    *
    * @throws HoldfastError `COMPACTED` if the next commit is no longer retained.
    */
-  watch(
-    options: EntityWatchOptions & { readonly mode: 'events' },
+  watchEvents(
+    options?: EntityWatchOptions,
   ): AsyncIterable<{ revision: number; events: EventOf<E>[]; deleted?: true; restored?: true }>
 }
 
@@ -275,7 +279,7 @@ export interface HandleMethods<S, E, C, V, By = 'any'> {
  * `App` to one entity run in the order in which they were made. A failed call throws `RejectedError` or
  * `HoldfastError`, and has changed nothing unless the code is `OUTCOME_UNKNOWN`.
  */
-export type Handle<S, E, C, V, By = 'any'> = HandleMethods<S, E, C, V, By> & {
+export type EntityHandle<S, E, C, V, By = 'any'> = HandleMethods<S, E, C, V, By> & {
   readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Promise<Result<C[Name]>>
 }
 
@@ -296,9 +300,12 @@ export interface App extends WorkflowClient {
    * const count = await app.entity(Counter, 'visits').add(1)
    * ```
    */
-  entity<S, E, C, V, By = 'any'>(definition: Entity<S, E, C, V> & Creation<By>, id: string): Handle<S, E, C, V, By>
+  entity<S, E, C, V, By = 'any'>(
+    definition: Entity<S, E, C, V> & Creation<By>,
+    id: string,
+  ): EntityHandle<S, E, C, V, By>
   /** Returns an untyped handle, for a caller that does not have the definition. */
-  entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped, readonly string[]>
+  entity(type: string, id: string): EntityHandle<unknown, Untyped, Untyped, Untyped, readonly string[]>
   /**
    * Returns a handle to one of the indexes that an entity type declares. This does no I/O.
    *

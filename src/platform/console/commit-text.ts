@@ -4,7 +4,7 @@ import type { Commit } from '../../app/model/entity/log/commit.js'
 import type { HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
 import { hostLabel } from '../../app/model/entity/shard/host-name.js'
 import { taskLabel } from '../../app/model/workflow/api/task-label.js'
-import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
+import type { HistoryEvent, RunDescription, StepDescription } from '../../app/model/workflow/api/types.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { timerLabel } from '../../app/runtime/storage/inspect/failures.js'
 import { valueToJson } from '../../client/data/value-json.js'
@@ -102,25 +102,25 @@ export function describeAttempt({ host, durationMs, execution, attempt }: Histor
   return parts.filter(Boolean).join(', ')
 }
 
-export function changesOf({ node, type, changes }: HistoryEvent): string {
-  const relevant = Object.entries(changes).filter(([name, status]) => name !== node || status !== type)
+export function changesOf({ step, type, changes }: HistoryEvent): string {
+  const relevant = Object.entries(changes).filter(([name, status]) => name !== step || status !== type)
   return relevant.map(([name, status]) => `${name} → ${status}`).join(', ')
 }
 
-/** Returns the label for a node's `dueAt`. */
-export function dueText(node: GraphNode): string {
-  if (node.type === 'task' || node.status === 'retrying' || node.hasNoWorker) return 'next attempt at'
-  if (node.type === 'condition') return 'expires at'
-  return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
+/** Returns the label for a step's `dueAt`. */
+export function dueText(step: StepDescription): string {
+  if (step.type === 'task' || step.status === 'retrying' || step.hasNoWorker) return 'next attempt at'
+  if (step.type === 'condition') return 'expires at'
+  return step.type === 'signal' && !step.isScheduled ? 'expires at' : 'due at'
 }
 
 /** Returns the name under which a signal is sent. A function's second wait for `name` is the step `name#2`. */
-export function signalNameOf({ round }: RunGraph, { name }: GraphNode): string {
+export function signalNameOf({ round }: RunDescription, { name }: StepDescription): string {
   return round === undefined ? name : name.replace(/#\d+$/, '')
 }
 
 /** Returns the kind of a step, or the id of its task. */
-export function stepKindOf({ type, task }: GraphNode): string {
+export function stepKindOf({ type, task }: StepDescription): string {
   return type === 'step' ? 'inline step' : taskLabel(task ?? type)
 }
 
@@ -129,7 +129,7 @@ export function stepKindOf({ type, task }: GraphNode): string {
  * owner cannot record this itself.
  */
 export function missingHostWarning(
-  { workflow, status, nodes }: RunGraph,
+  { workflow, status, steps }: RunDescription,
   hosts: readonly (Pick<HostRow & HeartbeatRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
 ) {
   const hosted = hosts.flatMap(({ up, entityTypes, tasks }) =>
@@ -137,9 +137,9 @@ export function missingHostWarning(
   )
   const needed = new Set([
     workflow,
-    ...nodes.flatMap((node) =>
-      node.status === 'running' && !node.hasNoWorker
-        ? (node.task ?? node.children?.workflow ?? node.entity?.type ?? [])
+    ...steps.flatMap((step) =>
+      step.status === 'running' && !step.hasNoWorker
+        ? (step.task ?? step.children?.workflow ?? step.entity?.type ?? [])
         : [],
     ),
   ])

@@ -1,11 +1,18 @@
-import type { GraphNode, RunGraph } from '../../app/model/workflow/api/types.js'
-import { COLORS, colorOf, doesWork, edgesOf, nodesOf, statusOf } from '../../app/model/workflow/graphs/diagram.js'
+import type { RunDescription, StepDescription } from '../../app/model/workflow/api/types.js'
+import {
+  COLORS,
+  colorOf,
+  describedSteps,
+  doesWork,
+  edgesOf,
+  statusOf,
+} from '../../app/model/workflow/graphs/diagram.js'
 import { html } from './html.js'
 
 const BOX = { height: 46, padding: 28, character: 7.9 }
 const GAP = { x: 56, y: 18, margin: 8 }
 /**
- * The largest graph laid out with dagre, whose time is quadratic in this size: the nodes, plus each edge once per
+ * The largest graph laid out with dagre, whose time is quadratic in this size: the steps, plus each edge once per
  * column that it crosses.
  */
 const LAYOUT_SIZE_MAX = 400
@@ -16,17 +23,17 @@ interface Point {
 }
 
 interface Layout {
-  /** The centre of each node's box, in node order. */
+  /** The centre of each step's box, in the order of the steps. */
   readonly boxes: readonly Point[]
   /** The intermediate points of an edge. */
   bends(from: number, to: number): readonly Point[]
 }
 
-/** Renders the result of `run.graph()` as an SVG document, coloured by status. Optional inputs are dashed. */
-export async function toSvg(graph: RunGraph): Promise<string> {
-  const nodes = nodesOf(graph)
-  const widths = nodes.map((node) => BOX.padding + BOX.character * Math.max(node.name.length, statusOf(node).length))
-  const edges = edgesOf(graph)
+/** Renders the result of `run.describe()` as an SVG document, coloured by status. Optional inputs are dashed. */
+export async function toSvg(description: RunDescription): Promise<string> {
+  const steps = describedSteps(description)
+  const widths = steps.map((step) => BOX.padding + BOX.character * Math.max(step.name.length, statusOf(step).length))
+  const edges = edgesOf(description)
   const { boxes, bends } = await layOut(widths, edges)
   const side = (at: number, sign: number) => ({ x: boxes[at]!.x + (sign * widths[at]!) / 2, y: boxes[at]!.y })
   const routes = edges.map(({ from, to }) => [side(from, 1), ...bends(from, to), side(to, -1)])
@@ -34,8 +41,8 @@ export async function toSvg(graph: RunGraph): Promise<string> {
     const dashes = edges[at]!.isOptional ? '4 4' : 'none'
     return html`<path d="${curveThrough(points)}" stroke-dasharray="${dashes}" marker-end="url(#arrow)"/>`
   })
-  const shapes = nodes.map((node, at) => shapeOf(node, boxes[at]!, widths[at]!))
-  const extent = [...routes.flat(), ...nodes.map((_, at) => side(at, 1))]
+  const shapes = steps.map((step, at) => shapeOf(step, boxes[at]!, widths[at]!))
+  const extent = [...routes.flat(), ...steps.map((_, at) => side(at, 1))]
   const width = Math.ceil(extent.reduce((max, { x }) => Math.max(max, x), 0) + GAP.margin)
   const height = Math.ceil(extent.reduce((max, { y }) => Math.max(max, y), 0) + BOX.height / 2 + GAP.margin)
   // Edges may pass above the first box.
@@ -47,16 +54,16 @@ ${shapes}</svg>
 `.toString()
 }
 
-function shapeOf(node: GraphNode, { x, y }: Point, width: number) {
-  const [fill, line] = COLORS[colorOf(node)]
+function shapeOf(step: StepDescription, { x, y }: Point, width: number) {
+  const [fill, line] = COLORS[colorOf(step)]
   const { height } = BOX
-  return html`<g transform="translate(${Math.round(x)} ${Math.round(y)})" data-node="${node.name}">
-<rect x="${-Math.round(width / 2)}" y="${-height / 2}" width="${Math.round(width)}" height="${height}" rx="${doesWork(node) ? 6 : height / 2}" fill="${fill}" stroke="${line}" stroke-width="1.5"/>
-<text y="-3" fill="#1f2328">${node.name}</text><text y="14" font-size="11" fill="#57606a">${statusOf(node)}</text></g>
+  return html`<g transform="translate(${Math.round(x)} ${Math.round(y)})" data-node="${step.name}">
+<rect x="${-Math.round(width / 2)}" y="${-height / 2}" width="${Math.round(width)}" height="${height}" rx="${doesWork(step) ? 6 : height / 2}" fill="${fill}" stroke="${line}" stroke-width="1.5"/>
+<text y="-3" fill="#1f2328">${step.name}</text><text y="14" font-size="11" fill="#57606a">${statusOf(step)}</text></g>
 `
 }
 
-/** Positions the nodes with dagre (Gansner et al. 1993), or in plain columns if the graph is too large for that. */
+/** Positions the steps with dagre (Gansner et al. 1993), or in plain columns if the graph is too large for that. */
 async function layOut(widths: readonly number[], edges: readonly { from: number; to: number }[]): Promise<Layout> {
   const columns = widths.map(() => 0)
   for (const { from, to } of edges) columns[to] = Math.max(columns[to]!, columns[from]! + 1)

@@ -1,4 +1,4 @@
-import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/api/types.js'
+import type { HistoryEvent, RunDescription, StepDescription } from '../../app/model/workflow/api/types.js'
 import { isFinished } from '../../app/model/workflow/state/run.js'
 import { describeAttempt } from './commit-text.js'
 import { type Html, html } from './html.js'
@@ -6,7 +6,7 @@ import { badge, duration, toneOf } from './layout.js'
 
 const TICKS = [0, 0.25, 0.5, 0.75, 1]
 const ATTEMPTS_SHOWN = 50
-const OPEN_STATUSES: readonly GraphNode['status'][] = ['pending', 'waiting', 'running', 'retrying', 'stuck']
+const OPEN_STATUSES: readonly StepDescription['status'][] = ['pending', 'waiting', 'running', 'retrying', 'stuck']
 
 interface Period {
   readonly from: number
@@ -14,35 +14,41 @@ interface Period {
 }
 
 /** How long a run took, or has taken so far, in milliseconds. */
-export function runDurationMs({ status, startedAt, updatedAt }: RunGraph): number {
+export function runDurationMs({ status, startedAt, updatedAt }: RunDescription): number {
   return (isFinished(status) ? updatedAt : Math.max(updatedAt, Date.now())) - startedAt
 }
 
 /**
  * Draws a pale bar for each step from when it was ready until it ended, and on it a solid bar for each attempt. If
- * `isExcerpt`, the graph has only some of the run's steps, and the axis covers just those.
+ * `isExcerpt`, the description has only some of the run's steps, and the axis covers just those.
  */
-export function timeline(graph: RunGraph, history: readonly HistoryEvent[], { isExcerpt = false } = {}): Html {
-  const ends = graph.nodes.map(({ updatedAt }) => updatedAt)
-  const isOpen = graph.nodes.some(({ status }) => OPEN_STATUSES.includes(status))
-  const fromMs = isExcerpt ? Math.min(...graph.nodes.map((node) => node.startedAt ?? node.updatedAt)) : graph.startedAt
-  if (!isExcerpt || isOpen) ends.push(graph.startedAt + runDurationMs(graph))
+export function timeline(
+  description: RunDescription,
+  history: readonly HistoryEvent[],
+  { isExcerpt = false } = {},
+): Html {
+  const ends = description.steps.map(({ updatedAt }) => updatedAt)
+  const isOpen = description.steps.some(({ status }) => OPEN_STATUSES.includes(status))
+  const fromMs = isExcerpt
+    ? Math.min(...description.steps.map((step) => step.startedAt ?? step.updatedAt))
+    : description.startedAt
+  if (!isExcerpt || isOpen) ends.push(description.startedAt + runDurationMs(description))
   const totalMs = Math.max(1, Math.max(...ends) - fromMs)
   const percent = (ms: number) => Math.min(100, Math.max(0, (100 * (ms - fromMs)) / totalMs))
   const bar = ({ from, to }: Period, classes: string, title: string) =>
     html`<span class="bar ${classes}" title="${title}" style="left: ${percent(from).toFixed(2)}%; right: ${(100 - percent(to)).toFixed(2)}%"></span>`
-  const attempts = new Map(graph.nodes.map(({ name }) => [name, [] as HistoryEvent[]]))
-  for (const event of history) if (event.durationMs !== undefined) attempts.get(event.node ?? '')?.push(event)
+  const attempts = new Map(description.steps.map(({ name }) => [name, [] as HistoryEvent[]]))
+  for (const event of history) if (event.durationMs !== undefined) attempts.get(event.step ?? '')?.push(event)
   const attemptBar = (event: HistoryEvent) =>
     bar(
       { from: event.timestamp - event.durationMs!, to: event.timestamp },
       `attempt ${toneOf(event.type)}`,
       `${event.type}: ${describeAttempt(event)}`,
     )
-  const steps = graph.nodes.flatMap((node) => {
-    const from = startOf(graph, node)
-    const to = OPEN_STATUSES.includes(node.status) ? fromMs + totalMs : node.updatedAt
-    return from === undefined ? [] : [{ ...node, from, to }]
+  const steps = description.steps.flatMap((step) => {
+    const from = startOf(description, step)
+    const to = OPEN_STATUSES.includes(step.status) ? fromMs + totalMs : step.updatedAt
+    return from === undefined ? [] : [{ ...step, from, to }]
   })
   const rows = steps
     .sort((a, b) => a.from - b.from)
@@ -55,9 +61,9 @@ export function timeline(graph: RunGraph, history: readonly HistoryEvent[], { is
 }
 
 /** Returns when a step began to work or to wait, or undefined if it has not. */
-function startOf(graph: RunGraph, node: GraphNode): number | undefined {
-  if (node.startedAt !== undefined || (node.type !== 'signal' && node.type !== 'timer')) return node.startedAt
-  const inputs = graph.nodes.filter(({ name }) => node.inputs.some(({ from }) => from === name))
+function startOf(description: RunDescription, step: StepDescription): number | undefined {
+  if (step.startedAt !== undefined || (step.type !== 'signal' && step.type !== 'timer')) return step.startedAt
+  const inputs = description.steps.filter(({ name }) => step.inputs.some(({ from }) => from === name))
   if (inputs.some(({ status }) => OPEN_STATUSES.includes(status))) return undefined
-  return Math.max(graph.startedAt, ...inputs.map(({ updatedAt }) => updatedAt))
+  return Math.max(description.startedAt, ...inputs.map(({ updatedAt }) => updatedAt))
 }

@@ -52,7 +52,7 @@ interface Context extends AppStore {
 }
 
 export function hasFunctions(modules: readonly object[]): boolean {
-  return [...tasksIn(modules).values()].some(({ isDurable }) => isDurable)
+  return [...tasksIn(modules).values()].some(({ isWorkflowFunction }) => isWorkflowFunction)
 }
 
 /** Replays as many runs as there is time for, and first those whose histories differ. */
@@ -74,7 +74,7 @@ class ReplayCheck {
   constructor(context: Context, tasks: ReadonlyMap<string, TaskDefinition>) {
     this.#context = context
     this.#tasks = tasks
-    const functions = [...tasks.values()].filter(({ isDurable }) => isDurable)
+    const functions = [...tasks.values()].filter(({ isWorkflowFunction }) => isWorkflowFunction)
     for (const task of functions.sort((a, b) => workflowOf(a).workflowVersion - workflowOf(b).workflowVersion)) {
       const { type, workflowVersion } = workflowOf(task)
       for (let old = task.inputMigrations!.oldestVersion; old < workflowVersion; old++)
@@ -100,7 +100,7 @@ class ReplayCheck {
     const { db } = this.#context
     const { requiredTasks } = await countRuns(db, workflow)
     const hosted = Object.entries(requiredTasks).filter(
-      ([id]) => this.#tasks.get(id)?.isDurable || this.#successors.has(id),
+      ([id]) => this.#tasks.get(id)?.isWorkflowFunction || this.#successors.has(id),
     )
     for (const [, runs] of hosted) this.#open += runs
     if (hosted.length === 0) return []

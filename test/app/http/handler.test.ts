@@ -213,7 +213,7 @@ describe('access', () => {
   })
 
   it('asks authorize on every route', async () => {
-    const operations = ['start', 'result', 'graph', 'history', 'cancel', 'terminate', 'retry'] as const
+    const operations = ['start', 'result', 'describe', 'history', 'cancel', 'terminate', 'retry'] as const
     const authorize = () => false
     const exposed = [
       expose(Cart, { commands: ['whoAmI'], views: ['count'], authorize }),
@@ -291,7 +291,7 @@ describe('access', () => {
   it("starts runs with the exposed priority, and the caller's name as their fairness key", async () => {
     const request = clientOf({ expose: [expose(review, { priority: 2, authorize: 'everybody' })] })
     const { json } = await request('/-/runs/review', post(undefined, { from: 'ann' }))
-    expect(await app.getRun(review, json.id).graph()).toMatchObject({ priority: 2, fairnessKey: 'ann' })
+    expect(await app.getRun(review, json.id).describe()).toMatchObject({ priority: 2, fairnessKey: 'ann' })
   })
 
   it('does not reveal a result through wait', async () => {
@@ -449,7 +449,7 @@ describe('runs', () => {
     async function startStuckRun() {
       const request = await operatorOf(
         expose(broken, {
-          operations: ['list', 'graph', 'history', 'complete'],
+          operations: ['list', 'describe', 'history', 'complete'],
           authorize: 'everybody',
           sharedWith: 'everybody',
         }),
@@ -476,7 +476,7 @@ describe('runs', () => {
       expect((await request(`${path}/complete`, post({ step: 'fail', value: 7 }))).status).toBe(200)
       expect(await run.result()).toBe(7)
       const { json } = await request('/-/runs/broken?status=completed')
-      expect(json).toMatchObject({ runs: [{ id: run.id }], next: null })
+      expect(json).toMatchObject({ runs: [{ id: run.id }], cursor: null })
     })
   })
 })

@@ -93,7 +93,7 @@ it('a workflow function has one span per attempt of a step, however often it is 
   const options = { name: 'functions', modules: [order, pack, Cart] }
   const first = await open(options)
   const run = await first.start(order, undefined, { id: 'a' })
-  await expect.poll(async () => (await run.graph()).nodes.at(-1)!.name, { timeout: 60_000 }).toBe('paid')
+  await expect.poll(async () => (await run.describe()).steps.at(-1)!.name, { timeout: 60_000 }).toBe('paid')
   await first.close()
   const continued = (await open(options)).getRun(order, 'a')
   await continued.signal('paid', true)

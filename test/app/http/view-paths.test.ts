@@ -52,7 +52,7 @@ function get(world: SocketWorld, [name, ...args]: Call, accept: string): Promise
 
 const OWN_PATHS: Record<string, Path> = {
   'a query of the SDK': (world, call) => handleOf(world).query(...call),
-  'a watch of the SDK': async (world, view) => (await take(1, handleOf(world).watch({ view })))[0]!.value,
+  'a watch of the SDK': async (world, view) => (await take(1, handleOf(world).watch(view)))[0]!.value,
   testEntity: async (_, call) =>
     unitTested()
       .as('ann')
@@ -175,7 +175,7 @@ describe('a watched value', () => {
       const { board } = await world.join()
       await board.set(initial())
       const onPage = await new Promise((resolve) => board.watch('value', resolve))
-      const [inSdk] = await take(1, world.board().watch({ view: ['value'] }))
+      const [inSdk] = await take(1, world.board().watch('value'))
       for (const value of [onPage, inSdk!.value]) {
         expect(() => change(value as Value)).toThrow(TypeError)
         expect(value).toEqual(initial())

@@ -11,7 +11,7 @@ it('a task can store its progress from inside the callback of a transaction', as
     ctx.db.transaction(async (tx) => {
       ctx.progress('halfway')
       const isStored = async () =>
-        expect(JSON.stringify(await ctx.app.getRun('load', ctx.runId).graph())).toContain('halfway')
+        expect(JSON.stringify(await ctx.app.getRun('load', ctx.runId).describe())).toContain('halfway')
       await outsideTransaction(() => vi.waitFor(isStored, { timeout: 10_000 }))
       tx.put('loaded', true)
     }),

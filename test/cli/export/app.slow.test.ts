@@ -52,7 +52,7 @@ async function runShop(): Promise<void> {
   }
   const open = await place('cy', 'cy/1')
   await Promise.all([buy('ann', 'ann/1'), buy('ann', 'ann/2'), buy('bob', 'bob/1')])
-  await vi.waitUntil(async () => (await open.graph()).nodes.some(({ type }) => type === 'signal'), WAIT)
+  await vi.waitUntil(async () => (await open.describe()).steps.some(({ type }) => type === 'signal'), WAIT)
   await app.close()
 }
 

@@ -101,7 +101,10 @@ beforeAll(async () => {
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
   const stuck = await host.start(waiting, true, { id: 'to retry' })
-  await vi.waitFor(async () => expect((await stuck.graph()).nodes.map(({ status }) => status)).toContain('stuck'), WAIT)
+  await vi.waitFor(
+    async () => expect((await stuck.describe()).steps.map(({ status }) => status)).toContain('stuck'),
+    WAIT,
+  )
   const tls = {
     certificates: await Certificates.open(fixture.certs('host-app')),
     allowsPlaintext: false,

@@ -53,7 +53,7 @@ it.concurrent('open watches receive nothing that is written after their permissi
     for await (const each of all) seen.push(each)
   }
   const box = (await fixture.open(cay)).entity(Box, 'cay')
-  const watchers = Promise.allSettled([collect(cay.watch({ prefix: 'cay' })), collect(box.watch({ view: ['n'] }))])
+  const watchers = Promise.allSettled([collect(cay.watch({ prefix: 'cay' })), collect(box.watch('n'))])
   await vi.waitFor(() => expect(seen.length).toBeGreaterThanOrEqual(2), WAIT)
   await fixture.root.auth.putRole('cay', ['call:app/box'])
   await Promise.all([fixture.root.put('cay', 1), host.entity(Box, 'cay').add()])

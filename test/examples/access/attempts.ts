@@ -29,7 +29,7 @@ export interface Attempt {
   /** Such as `cart.call.add`. It is the same on every transport. */
   readonly operation: string
   readonly transport: 'HTTP' | 'an event stream' | 'a socket' | "a socket's watch"
-  readonly isChange: boolean
+  readonly isWrite: boolean
   /** The request starts a run under the target's id. */
   readonly choosesId: boolean
   send(target: Target): Promise<Answer>
@@ -49,7 +49,7 @@ export function attemptsOn(exposures: readonly Exposure[]): Attempt[] {
   // A service uses its other dependencies only to serve requests.
   const { routes } = new HttpService({ limits: gatewayLimits, logger: silentLogger } as HttpDeps, { expose: exposures })
   const attempts = [...routes.flatMap(httpAttempts), ...exposures.flatMap(endpointsOf).flatMap(socketAttempts)]
-  const rank = ({ operation, isChange }: Attempt) => (operation.endsWith('.result') ? 2 : Number(isChange))
+  const rank = ({ operation, isWrite }: Attempt) => (operation.endsWith('.result') ? 2 : Number(isWrite))
   return attempts.sort((a, b) => rank(a) - rank(b))
 }
 
@@ -70,7 +70,7 @@ const headersOf = (caller: string | null) => (caller === null ? {} : { [CALLER_H
 
 function httpAttempts(route: Route): Attempt[] {
   const { operationId, stream } = route.description
-  const common = { ...describe(route.type, operationId), isChange: route.method !== 'GET' }
+  const common = { ...describe(route.type, operationId), isWrite: route.method !== 'GET' }
   const plain: Attempt = { ...common, transport: 'HTTP', send: (target) => sendHttp(route, target, 'application/json') }
   const streamed: Attempt = {
     ...common,
@@ -102,13 +102,13 @@ async function sendHttp({ method, path, description }: Route, target: Target, ac
   return { text }
 }
 
-function socketAttempts({ op, type, name, isChange = false }: Endpoint): Attempt[] {
+function socketAttempts({ op, type, name, isWrite = false }: Endpoint): Attempt[] {
   const attempt = (kind: string, hasId: boolean): Attempt => {
     const operation = [type, kind, name].filter((part) => part !== undefined).join('.')
     return {
       ...describe(type, operation),
       transport: op.startsWith('watch') ? "a socket's watch" : 'a socket',
-      isChange,
+      isWrite,
       send: (target) =>
         sendOnSocket(target, {
           op,

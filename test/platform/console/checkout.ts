@@ -9,7 +9,7 @@ export const reserveStock = stub('reserve-stock', { warehouse: 'Leipzig' })
 export const chargeCard = stub('charge-card', { receipt: 'r-5821' })
 export const ship = stub('ship', 'shipped')
 export const requestReview = stub('request-review', 'sent')
-export const packParcel = task('pack-parcel', { concurrency: 10 }, ({ signal }, ..._inputs: unknown[]) =>
+export const packParcel = task('pack-parcel', { concurrencyPerHost: 10 }, ({ signal }, ..._inputs: unknown[]) =>
   once(signal, 'abort'),
 )
 export const giftWrap = task('gift-wrap', () => {

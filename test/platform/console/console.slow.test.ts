@@ -264,7 +264,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await page.getByText('Delete…').click()
     await confirm('Delete run', page.locator('#delete'))
     expect(await text()).toContain('Run deleted.')
-    expect(await errorOf(shop.getRun(sellers.verifySeller, 'obsolete').graph())).toMatch(/^NOT_FOUND/)
+    expect(await errorOf(shop.getRun(sellers.verifySeller, 'obsolete').describe())).toMatch(/^NOT_FOUND/)
   })
 
   it('skips a dead letter', async () => {
@@ -436,7 +436,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       await chatHost.start(chat.exportAll, ['sales', 'lobby'], { id: 'all-rooms' })
       await errorOf(chatHost.getRun(chat.exportAll, 'all-rooms').result())
       await expect
-        .poll(async () => (await chatHost.getRun(chat.exportAll, 'all-rooms').graph()).nodes[0]!.children!.completed)
+        .poll(async () => (await chatHost.getRun(chat.exportAll, 'all-rooms').describe()).steps[0]!.children!.completed)
         .toBe(1)
       await follow('runs')
       await submit('Run ID', query, 'Find')

@@ -162,7 +162,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
 
   it('shows a divergence with its difference and its repairs', async () => {
     const run = await app.start('order', undefined, { id: 'old' })
-    await expect.poll(async () => (await run.graph()).nodes.at(-1)!.name, LONG_WAIT).toBe('shipped')
+    await expect.poll(async () => (await run.describe()).steps.at(-1)!.name, LONG_WAIT).toBe('shipped')
     await app.close()
     app = await openApp(cluster, { modules: [orderWith('bill')] })
     await app.getRun('order', 'old').signal('shipped', true)

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { check, consumer, entity } from '../../../src/app/index.js'
+import { checkApp, consumer, entity } from '../../../src/app/index.js'
 import { keys, shardNumber } from '../../../src/app/model/entity/rows.js'
 import { problemTitle } from '../../../src/app/runtime/diagnostics/problems.js'
 import { readFailures } from '../../../src/app/runtime/storage/inspect/failures.js'
@@ -17,7 +17,7 @@ afterEach(() => {
 })
 
 const health = ({ db, clock }: SimulatedCluster, signal?: AbortSignal) =>
-  readAppHealth({ db, nowMs: clock.now(), signal, mayRead: async () => true }, 'test')
+  readAppHealth({ db, nowMs: clock.nowMs(), signal, mayRead: async () => true }, 'test')
 
 /** Waits, and then returns each problem as a line. */
 async function problemsAfter(cluster: SimulatedCluster, ms: number): Promise<string[]> {
@@ -188,7 +188,7 @@ describe('a failing timer', () => {
   it('has its error in the warnings of check', () =>
     withFailingTimer(async ({ cluster }) => {
       await cluster.clock.sleep(25_000)
-      expect((await check(cluster.db, 'test')).warnings).toEqual([
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([
         'room/lobby: the timer digest is overdue: TypeError: the digest has no author',
       ])
     }))
@@ -202,7 +202,7 @@ it.each([
     await cause(app)
     await cluster.clock.sleep(25_000)
     for (const host of hosts) await host.close()
-    expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(warning)])
+    expect((await checkApp(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(warning)])
   }),
 )
 

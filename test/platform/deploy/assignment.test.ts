@@ -13,7 +13,7 @@ describe('the lease of a host', () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     await cluster.run(async () => {
       const db = cluster.client()
-      const clock = { monotonicMs: () => cluster.clock.now(), setTimer: cluster.clock.setTimer } as Clock
+      const clock = { monotonicMs: () => cluster.clock.nowMs(), setTimer: cluster.clock.setTimer } as Clock
       await db.put(deployKeys.spec('shop'), { isStopped: false })
       await db.put(deployKeys.plan('shop'), { hosts: [{ id: 1, phase: 'ready' }] })
       let isCutOff = false

@@ -5,7 +5,7 @@ import { EMPTY_PLAN, type PlannedHost } from '../../../src/platform/deploy/rows.
 import { Autoscaler, reasonInUse } from '../../../src/platform/runner/demand.js'
 
 const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 180 }
-const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], settings)
+const manifest = manifestOf([task('work', { concurrencyPerHost: 10 }, () => {})], settings)
 
 /** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
 function scale(

@@ -26,7 +26,7 @@ it('places hosts away from runners on which they fail, although those have more 
 
 it('scales in without stopping a host whose task may outlast the grace period', () =>
   withRunner(async (platform) => {
-    const options = { shards: 1, concurrency: 2, timeout: '2h' } as const
+    const options = { shards: 1, concurrencyPerHost: 2, timeout: '2h' } as const
     const signals: AbortSignal[] = []
     const load = ({ sleep }: Runtime) => [
       fn('render', options, ({ signal }, ms: number) => {

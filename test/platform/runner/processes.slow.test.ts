@@ -196,7 +196,7 @@ it('masks secrets in errors, and reports the metrics of a host and the memory of
   for (const name of ['plain', 'isolated']) {
     const run = await app.start(name)
     await expect(run.result()).rejects.toThrow('bad [secret]')
-    expect(JSON.stringify([await run.graph(), await run.history()])).not.toContain('hunter2')
+    expect(JSON.stringify([await run.describe(), await run.history()])).not.toContain('hunter2')
   }
   await expect.poll(() => subprocessMb).toBeGreaterThan(20)
 

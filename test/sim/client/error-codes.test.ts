@@ -74,7 +74,7 @@ describe('the code is NOT_FOUND if no host has ever run', () => {
           1,
         ),
     ],
-    ['an inspected workflow', (app) => app.getRun('order', 'a').graph()],
+    ['an inspected workflow', (app) => app.getRun('order', 'a').describe()],
   ])('%s', async (_, call) => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     const failed = cluster.run(async () => call(await cluster.app({ name: 'shop' })))

@@ -15,9 +15,9 @@ describe('concurrent increments of one key', () => {
         const db = cluster.client()
         await db.get('visits')
         for (let call = 0; call < CALLS_EACH; call++) {
-          const startMs = cluster.clock.now()
+          const startMs = cluster.clock.nowMs()
           sums.push(await db.increment('visits'))
-          latenciesMs.push(cluster.clock.now() - startMs)
+          latenciesMs.push(cluster.clock.nowMs() - startMs)
         }
       }
       await Promise.all(Array.from({ length: CALLERS }, caller))

@@ -20,10 +20,10 @@ describe('a lock', () => {
       expect(await db.tryLock('l')).toBeUndefined()
       expect(first.signal.aborted).toBe(false)
       await db.batch([first.guard, { put: 'a', value: 1 }])
-      const releasedAtMs = clock.now()
+      const releasedAtMs = clock.nowMs()
       await first.release()
       expect((await waiting).token).toBeGreaterThan(first.token)
-      expect(clock.now() - releasedAtMs).toBeLessThan(100)
+      expect(clock.nowMs() - releasedAtMs).toBeLessThan(100)
       expect(first.signal.aborted).toBe(true)
     }),
   )
@@ -33,10 +33,10 @@ describe('a lock', () => {
     simulated(async (cluster) => {
       const holder = cluster.client()
       const { signal } = await holder.lock('l', { ttl: '2s' })
-      const startMs = cluster.clock.now()
+      const startMs = cluster.clock.nowMs()
       await holder.close()
       await cluster.db.lock('l')
-      expect(cluster.clock.now() - startMs).toSatisfy((ms: number) => ms > 1_900 && ms < 2_200)
+      expect(cluster.clock.nowMs() - startMs).toSatisfy((ms: number) => ms > 1_900 && ms < 2_200)
       expect(signal.aborted).toBe(true)
     }),
   )

@@ -4,7 +4,7 @@
 
 import { RejectedError } from '../../../src/app/model/entity/calls/outcome.js'
 import { entity } from '../../../src/app/model/entity/definition.js'
-import type { Context, Entity } from '../../../src/app/model/entity/types.js'
+import type { Entity, EntityContext } from '../../../src/app/model/entity/types.js'
 import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'
@@ -62,7 +62,7 @@ export const views = {
   has: ({ shown }: { readonly shown: { readonly balance: number } }, amount: number) => shown.balance >= amount,
 }
 
-type AccountContext = Context<Account, Reducers>
+type AccountContext = EntityContext<Account, Reducers>
 type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
 /** Returns the definitions of the given release. `fails` decides whether a handler throws after emitting its events. */

@@ -208,7 +208,7 @@ class Run {
     this.#fleet.peaks.clear()
     for (const handle of ACCOUNTS.flatMap((type) => ['0', '1', '2'].map((id) => app.entity(type, id)))) {
       await handle.query('shown')
-      for await (const _ of handle.watch({ view: ['shown'] })) break
+      for await (const _ of handle.watch('shown')) break
       await world.sleep(FEED_KEPT_MS)
     }
     for (const [limit, amount] of Object.entries(IDLE_AMOUNTS)) {

@@ -41,11 +41,13 @@ export class Watcher {
 
   async run(app: App, signal: AbortSignal): Promise<void> {
     const handle = app.entity(this.#target.type, this.#target.id)
-    const what = this.#mode === 'events' ? {} : { view: [this.#view, OPENING_BALANCE] }
     while (!signal.aborted) {
       try {
         if (this.#compactedAfter.includes(this.#from ?? -1)) this.#from = (await handle.stateAt()).revision
-        await this.#read(handle.watch({ ...what, mode: this.#mode, from: this.#from, signal } as never))
+        const options = { from: this.#from, signal }
+        const updates =
+          this.#mode === 'events' ? handle.watchEvents(options) : handle.watch([this.#view, OPENING_BALANCE], options)
+        await this.#read(updates)
       } catch (error) {
         if (!isExpected(error)) throw error
         if (error.code === 'COMPACTED') this.#compactedAfter.push(this.#from!)

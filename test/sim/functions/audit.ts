@@ -1,6 +1,6 @@
 /** Compares the finished runs, and all that their steps have done, with the oracle. */
 import { isDeepStrictEqual as isEqual } from 'node:util'
-import type { App, HistoryEvent, Run, RunGraph } from '../../../src/app/index.js'
+import type { App, HistoryEvent, Run, RunDescription } from '../../../src/app/index.js'
 import type { World } from '../entities/world.js'
 import { type Attempt, type Bank, itemOf, takesItem, writesOutput } from './bank.js'
 import type { Code, Version } from './code.js'
@@ -45,14 +45,14 @@ export class Audit {
 
   async #auditRun(run: Run): Promise<void> {
     const { world, operator } = this.#sources
-    const [graph, history] = await Promise.all([run.graph(), run.history()])
-    const { parent } = graph.input as Input
-    const number = (graph.result as Receipt | undefined)?.number ?? Number.NaN
+    const [description, history] = await Promise.all([run.describe(), run.history()])
+    const { parent } = description.input as Input
+    const number = (description.result as Receipt | undefined)?.number ?? Number.NaN
     if (parent !== undefined) this.#attempts.push({ request: parent, number, entries: Number.POSITIVE_INFINITY })
-    world.count(`${run.workflow} ${graph.status}`)
+    world.count(`${run.workflow} ${description.status}`)
     for (const { type } of history) world.count(type)
-    const facts = { runId: run.id, stop: stopOf(history), result: graph.result }
-    const rounds = await this.#callRounds(graph, facts)
+    const facts = { runId: run.id, stop: stopOf(history), result: description.result }
+    const rounds = await this.#callRounds(description, facts)
     const withdrawn = rounds.flatMap((round) => round.withdrawn)
     const calls = rounds.flatMap((round) => [...round.withdrawn, round])
     for (const { events, answers } of rounds) {
@@ -63,17 +63,17 @@ export class Audit {
     const problems = [
       ...rounds.flatMap((round, at) => round.problems.map((problem) => `round ${at}, ${problem}`)),
       ...rounds.flatMap((round, at) => [...this.#attemptProblems(run.id, at, round)]),
-      ...rounds.flatMap((round, at) => [...this.#balanceProblems(graph, at, round)]),
-      ...endingProblems(graph, rounds.at(-1)!, facts, requested),
+      ...rounds.flatMap((round, at) => [...this.#balanceProblems(description, at, round)]),
+      ...endingProblems(description, rounds.at(-1)!, facts, requested),
       ...cleanupProblems(rounds, history),
-      ...(await inboxProblems(run, { graph, history, calls, withdrawn, sent: requested?.messages ?? [] })),
+      ...(await inboxProblems(run, { description, history, calls, withdrawn, sent: requested?.messages ?? [] })),
       ...(await outputProblems(run, rounds)),
     ]
-    world.report(problems.map((problem) => `in the ${graph.status} run ${run.workflow}/${run.id}, ${problem}`))
+    world.report(problems.map((problem) => `in the ${description.status} run ${run.workflow}/${run.id}, ${problem}`))
   }
 
   /** Each round gets the input that the oracle has computed in the round before. */
-  async #callRounds({ input, round: lastRound = 0 }: RunGraph, facts: RunFacts): Promise<Round[]> {
+  async #callRounds({ input, round: lastRound = 0 }: RunDescription, facts: RunFacts): Promise<Round[]> {
     const rounds = [await this.#callRound(facts, input as Input)]
     while (rounds.length <= lastRound) {
       const { ending, problems } = rounds.at(-1)!
@@ -136,7 +136,7 @@ export class Audit {
   }
 
   *#balanceProblems(
-    { status, round: lastRound = 0 }: RunGraph,
+    { status, round: lastRound = 0 }: RunDescription,
     round: number,
     { work, withdrawn }: Round,
   ): Generator<string> {
@@ -170,15 +170,20 @@ function stopOf(history: readonly HistoryEvent[]): RunFacts['stop'] {
 }
 
 /** Whichever comes first decides: a return, a failure, a cancel or the timeout. */
-function expectedStatus({ ending }: Expected, { stop }: RunFacts): RunGraph['status'] {
+function expectedStatus({ ending }: Expected, { stop }: RunFacts): RunDescription['status'] {
   if (ending !== undefined && !ending.isOverruled && !('next' in ending))
     return 'result' in ending ? 'completed' : 'failed'
   if (stop === undefined) return 'running'
   return stop.reason === 'cancel' ? 'cancelled' : 'failed'
 }
 
-function* endingProblems(graph: RunGraph, last: Expected, facts: RunFacts, requested?: Requested): Generator<string> {
-  const { status, result, error, parent } = graph
+function* endingProblems(
+  description: RunDescription,
+  last: Expected,
+  facts: RunFacts,
+  requested?: Requested,
+): Generator<string> {
+  const { status, result, error, parent } = description
   const expected = expectedStatus(last, facts)
   if (status !== 'terminated' && status !== expected) yield `a plain call is ${expected} (${error?.message})`
   if (status === 'completed' && !isEqual(last.ending, { result, isOverruled: false }))

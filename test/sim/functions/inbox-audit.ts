@@ -1,6 +1,6 @@
 /** Accounts for every signal and update of a finished run, with a list as the model of its inbox. */
 import { isDeepStrictEqual as isEqual } from 'node:util'
-import type { HistoryEvent, Run, RunGraph } from '../../../src/app/index.js'
+import type { HistoryEvent, Run, RunDescription } from '../../../src/app/index.js'
 import type { Expected, Wakeup } from './plain-call.js'
 import { UPDATE } from './programs.js'
 import { type Message, sendUpdate } from './senders.js'
@@ -15,7 +15,7 @@ interface Arrival {
 }
 
 interface Evidence {
-  readonly graph: RunGraph
+  readonly description: RunDescription
   readonly history: readonly HistoryEvent[]
   readonly sent: readonly Message[]
   /** The oracle's calls for all rounds, including those that a restart has withdrawn, oldest first. */
@@ -29,7 +29,7 @@ export async function inboxProblems(run: Run, evidence: Evidence): Promise<strin
   const arrivals = history
     .filter(({ type }) => type === 'signalQueued')
     .map((event) => ({
-      name: event.node!,
+      name: event.step!,
       value: event.value as number,
       turns: turnsBefore(history, event),
       droppedAt: droppedAt(event, evidence),
@@ -47,7 +47,7 @@ export function turnsBefore(history: readonly HistoryEvent[], event: HistoryEven
 
 /** The end of a function rejects its unread updates, so a restart after that must not deliver them. */
 function droppedAt(arrival: HistoryEvent, { history, withdrawn }: Evidence): number {
-  if (arrival.node !== UPDATE) return Number.POSITIVE_INFINITY
+  if (arrival.step !== UPDATE) return Number.POSITIVE_INFINITY
   const restarts = history.filter(({ type }) => type === 'restarted')
   const dropping = restarts.find((restart, at) => {
     const { ending, unfinished } = withdrawn[at]!
@@ -79,7 +79,7 @@ function* arrivalProblems(arrivals: readonly Arrival[], sent: readonly Message[]
 
 /** Each message must have been received once and in order, or else be listed as unread. */
 function* deliveryProblems(arrivals: readonly Arrival[], evidence: Evidence): Generator<string> {
-  const { graph, history, calls } = evidence
+  const { description, history, calls } = evidence
   // The calls before and after a restart share the turns that it has kept.
   const wakeups = new Map(
     calls.flatMap((call) => call.wakeups).map((wakeup) => [`${wakeup.ordinal} ${wakeup.message}`, wakeup]),
@@ -101,8 +101,8 @@ function* deliveryProblems(arrivals: readonly Arrival[], evidence: Evidence): Ge
   const unread = inbox
     .filter((each) => each.droppedAt === Number.POSITIVE_INFINITY)
     .map(({ name, value }) => ({ name, value }))
-  if (!isEqual(graph.unreadSignals ?? [], unread))
-    yield `${JSON.stringify(unread)} were not received, but ${JSON.stringify(graph.unreadSignals)} are listed as unread`
+  if (!isEqual(description.unreadSignals ?? [], unread))
+    yield `${JSON.stringify(unread)} were not received, but ${JSON.stringify(description.unreadSignals)} are listed as unread`
   if (unread.length > 0 && !history.some(({ type }) => type === 'signalsDiscarded'))
     yield 'the history does not mention the unread signals'
 }
@@ -116,7 +116,7 @@ function requeuedByRestarts(arrivals: readonly Arrival[], { history, calls, with
       const after = calls[calls.indexOf(before) + 1]!
       const first = before.ordinals.find((ordinal) => !after.ordinals.includes(ordinal))
       const taken =
-        restart.node === undefined ? [] : before.wakeups.filter((each) => each.wasQueued && each.ordinal === first)
+        restart.step === undefined ? [] : before.wakeups.filter((each) => each.wasQueued && each.ordinal === first)
       const turns = turnsBefore(history, restart)
       return {
         turns,

@@ -1,4 +1,4 @@
-import type { App, RejectedError, Run, RunGraph } from '../../../src/app/index.js'
+import type { App, RejectedError, Run, RunDescription } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from '../workflows/graphs.js'
@@ -49,9 +49,9 @@ export class Operator {
         if (status !== 'running' && status !== 'stuck') continue
         if (this.diverged.has(id) && !this.#isRolledBack) continue
         const run = app.getRun(workflow, id)
-        const graph = await run.graph()
-        await this.#repair(run, graph)
-        open.push(describe(graph))
+        const description = await run.describe()
+        await this.#repair(run, description)
+        open.push(describe(description))
       }
     }
     return open
@@ -96,8 +96,8 @@ export class Operator {
     return stop === 'cancelled' ? run.cancel() : run.terminate()
   }
 
-  async #repair(run: Run, { status, nodes, endingAs }: RunGraph): Promise<void> {
-    const own = nodes[0]!
+  async #repair(run: Run, { status, steps, endingAs }: RunDescription): Promise<void> {
+    const own = steps[0]!
     const error = own.status === 'retrying' || own.status === 'stuck' ? own.error! : ''
     if (error.includes('has diverged')) return this.#repairDivergence(run, error)
     if (status !== 'stuck') return
@@ -106,7 +106,7 @@ export class Operator {
       return this.#stop(run, 'cancelled')
     }
     // A compensation that a late result has overtaken must be named.
-    const undecided = nodes.find(({ status, compensates }) => status === 'stuck' && compensates !== undefined)
+    const undecided = steps.find(({ status, compensates }) => status === 'stuck' && compensates !== undefined)
     await run.retry(undecided?.name)
   }
 
@@ -124,10 +124,10 @@ export class Operator {
   }
 }
 
-function describe({ workflow, id, status, nodes }: RunGraph): string {
-  const open = nodes.filter(
-    (node) => node.compensates === undefined && !['completed', 'triggered'].includes(node.status),
+function describe({ workflow, id, status, steps }: RunDescription): string {
+  const open = steps.filter(
+    (step) => step.compensates === undefined && !['completed', 'triggered'].includes(step.status),
   )
-  const steps = open.map(({ name, status, error }) => `${name} is ${status}${error ? ` (${error})` : ''}`)
-  return `${workflow}/${id} is ${status}: ${steps.join(', ')}`
+  const lines = open.map(({ name, status, error }) => `${name} is ${status}${error ? ` (${error})` : ''}`)
+  return `${workflow}/${id} is ${status}: ${lines.join(', ')}`
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type App, type Context, entity, expose } from '../../../src/app/index.js'
+import { type App, type EntityContext, entity, expose } from '../../../src/app/index.js'
 import { fromStoredCommit } from '../../../src/app/model/entity/log/commit.js'
 import { PendingWork } from '../../../src/app/model/entity/pending/pending-work.js'
 import { Ledger } from '../entities/ledger.js'
@@ -17,7 +17,7 @@ const events = {
   entered: (state: { inside: Set<string> }, caller: string) => void state.inside.add(caller),
   left: (state: { inside: Set<string> }, caller: string) => void state.inside.delete(caller),
 }
-type RoomContext = Context<{ inside: Set<string> }, typeof events>
+type RoomContext = EntityContext<{ inside: Set<string> }, typeof events>
 
 /**
  * Rooms that track who watches them. In every run the handlers must alternate, and the set must become exact. Under

@@ -48,7 +48,7 @@ export async function deployUnderLoad(platform: Platform, model: Model): Promise
   await platform.until('all runs are done', () => ids.every((id) => model.find('finished', id).length > 0), 120_000)
   for (const id of ids) platform.check(model.find('started', id).length === 1, `the task of ${id} was repeated`)
   platform.check((await oldRun.result({ timeout: '10s' })) === 1, 'an open run did not get its version of a task')
-  const vote = (await oldRun.graph()).nodes.find(({ type }) => type === 'child')!
+  const vote = (await oldRun.describe()).steps.find(({ type }) => type === 'child')!
   platform.check(vote.value === 1, 'an open run did not get its version of a child workflow')
 }
 

@@ -90,7 +90,7 @@ export class Model {
   }
 
   #workflows(runtime: Runtime, version: number): object[] {
-    const work = task('work', { concurrency: 2 }, async (ctx, id: string, failures: number) => {
+    const work = task('work', { concurrencyPerHost: 2 }, async (ctx, id: string, failures: number) => {
       if (ctx.attempt <= failures) throw new Error('on purpose')
       this.#record(runtime, 'started', id)
       await runtime.sleep(this.taskMs)

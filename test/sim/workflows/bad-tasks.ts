@@ -34,8 +34,8 @@ export class BadTaskWorkload {
   async unfinishedWork(app: App): Promise<string[]> {
     const problems = []
     for await (const { id } of app.listRuns({ workflow: this.workflow })) {
-      const { nodes } = await app.getRun(this.workflow, id).graph()
-      for (const [at, { status }] of nodes.entries()) {
+      const { steps } = await app.getRun(this.workflow, id).describe()
+      for (const [at, { status }] of steps.entries()) {
         const expected = BEHAVIORS[at] === 'crash' ? 'stuck' : 'completed'
         if (status !== expected) problems.push(`the task '${BEHAVIORS[at]}' is ${status} instead of ${expected}`)
       }

@@ -53,10 +53,10 @@ export class DeployWorkload {
     for await (const { id, status } of app.listRuns({ workflow: 'tally' })) {
       if (status !== 'running' && status !== 'stuck') continue
       const run = app.getRun('tally', id)
-      const { nodes } = await run.graph()
-      const refusal = nodes.find(({ error }) => error?.includes('cannot start with the code'))
+      const { steps } = await run.describe()
+      const refusal = steps.find(({ error }) => error?.includes('cannot start with the code'))
       if (refusal && !this.#isCareful) await run.cancel().catch(ignoreExpectedError)
-      open.push(`tally/${id} is ${status}: ${nodes.map((node) => node.error ?? node.status).join(', ')}`)
+      open.push(`tally/${id} is ${status}: ${steps.map((step) => step.error ?? step.status).join(', ')}`)
     }
     return open
   }

@@ -7,7 +7,7 @@ import {
   type Ref,
   RejectedError,
   type Run,
-  type RunGraph,
+  type RunDescription,
   SkipBranch,
   type TaskContext,
   task,
@@ -43,7 +43,7 @@ export class GraphWorkload {
   constructor(world: World) {
     this.#world = world
     this.#random = world.cluster.random.fork('graphs')
-    const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
+    const options = { timeout: '800ms', maxAttempts: 2, concurrencyPerHost: this.#random.pick([1, 3, 100]) } as const
     // Each position in a graph has tasks of its own, because a handler cannot find out otherwise which node it is.
     const tasksOf = (type: string) =>
       Array.from({ length: NODES_MAX }, (_, node) =>
@@ -86,10 +86,10 @@ export class GraphWorkload {
     const open: string[] = []
     for (const status of ['stuck', 'running'] as const) {
       for await (const { id } of app.listRuns({ workflow: 'graph', status })) {
-        const { nodes } = await app.getRun('graph', id).graph()
-        if (nodes.some((node) => node.status === 'stuck'))
+        const { steps } = await app.getRun('graph', id).describe()
+        if (steps.some((step) => step.status === 'stuck'))
           await app.getRun('graph', id).retry().catch(ignoreExpectedError)
-        open.push(`${id} is ${status}: ${nodes.map((node) => `${node.name} ${node.status}`).join(', ')}`)
+        open.push(`${id} is ${status}: ${steps.map((step) => `${step.name} ${step.status}`).join(', ')}`)
       }
     }
     const { running, stuck } = await app.listRuns({ workflow: 'graph' }).counts()
@@ -101,11 +101,11 @@ export class GraphWorkload {
     const found: unknown[] = []
     for await (const { id } of app.listRuns({ workflow: 'graph' })) {
       const run = app.getRun('graph', id)
-      const [graph, history] = await Promise.all([run.graph(), run.history()])
+      const [description, history] = await Promise.all([run.describe(), run.history()])
       const result = await run.result().catch((error) => (error instanceof RejectedError ? SKIPPED : String(error)))
       found.push(id, ...history.map(({ value }) => value))
       for (const { type } of history) world.count(type)
-      world.report([...this.#compare(graph, history, result)].map((problem) => `in the run ${id}, ${problem}`))
+      world.report([...this.#compare(description, history, result)].map((problem) => `in the run ${id}, ${problem}`))
     }
     const ids = [...this.#started.keys(), ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
     for (const [value, isStored] of [...this.#sentValues, ...ids]) {
@@ -115,7 +115,7 @@ export class GraphWorkload {
   }
 
   *#compare(
-    { id, status, input, nodes }: RunGraph,
+    { id, status, input, steps }: RunDescription,
     history: readonly HistoryEvent[],
     result: unknown,
   ): Generator<string> {
@@ -123,7 +123,7 @@ export class GraphWorkload {
     const valuesOf = (...steps: HistoryEvent['type'][]) =>
       history
         .filter(({ type }) => steps.includes(type))
-        .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
+        .map(({ step, value }): [number, unknown] => [Number(step!.slice(1)), value])
     const [signals, restarts] = [valuesOf('signaled', 'overridden'), valuesOf('restarted')]
     const calls = this.#calls.filter((call) => call.id === id)
     const isRight = ({ node, args }: (typeof calls)[number], execution: number) =>
@@ -131,7 +131,7 @@ export class GraphWorkload {
         isEqual(oracle(graph, new Map(signals.slice(0, count)), restarts.slice(0, execution))[node]!.args, args),
       )
     for (const { node, key, args } of calls) {
-      const { name } = nodes[node]!
+      const { name } = steps[node]!
       const attempts = calls.filter((call) => call.key === key)
       const keys = new Set(calls.filter((call) => call.node === node).map((call) => call.key))
       if (attempts.some((call) => call.node !== node)) yield `${name} ran with the idempotency key of another step`
@@ -142,15 +142,15 @@ export class GraphWorkload {
     }
     const completions = history
       .filter(({ type }) => type === 'completed')
-      .map(({ node, execution }) => `${node} ${execution}`)
+      .map(({ step, execution }) => `${step} ${execution}`)
     if (new Set(completions).size < completions.length) yield 'a task was completed twice'
     const ends = oracle(graph, new Map(signals), restarts)
     if (result !== (status === 'terminated' ? SKIPPED : ends.at(-1)!.value)) yield `the result is ${result}`
-    for (const [at, node] of nodes.entries()) {
-      if (node.type !== 'task' || (status === 'terminated' && node.status === 'skipped')) continue
-      const found = [node.status === 'completed' ? node.value : node.status, node.execution]
+    for (const [at, step] of steps.entries()) {
+      if (step.type !== 'task' || (status === 'terminated' && step.status === 'skipped')) continue
+      const found = [step.status === 'completed' ? step.value : step.status, step.execution]
       const expected = [ends[at]!.value, ends[at]!.execution]
-      if (!isEqual(found, expected)) yield `${node.name} has the value and execution ${found}, not ${expected}`
+      if (!isEqual(found, expected)) yield `${step.name} has the value and execution ${found}, not ${expected}`
     }
   }
 

@@ -107,8 +107,8 @@ export class OutputWorkload {
     const seen = this.#seen.get(run.id) ?? []
     if (!isDeepStrictEqual([...seen, ...(await readAll(run, seen.at(-1)?.position))], events))
       this.#world.report([`two readers of ${runName} have seen different events`])
-    const { nodes, result } = await run.graph()
-    const results = run.workflow === 'talk' ? Object.entries(result!) : nodes.map(({ name, value }) => [name, value])
+    const { steps, result } = await run.describe()
+    const results = run.workflow === 'talk' ? Object.entries(result!) : steps.map(({ name, value }) => [name, value])
     for (const [name, value] of results) {
       const ofStep = events.filter(({ step }) => step === name)
       const problem = this.#problemOf(ofStep, value as Chunk)

@@ -1,4 +1,4 @@
-import type { HistoryEvent, RunGraph } from '../../../src/app/index.js'
+import type { HistoryEvent, RunDescription } from '../../../src/app/index.js'
 import { hash } from '../../../src/app/model/entity/rows.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
@@ -61,15 +61,15 @@ export function sagaOracle(saga: readonly SagaStep[]): { values: unknown[]; take
 }
 
 /** Returns the nodes that stand for the steps of the saga, in the same order. */
-export function stepNodes(nodes: RunGraph['nodes']): RunGraph['nodes'] {
-  return nodes.filter((node) => !node.compensates && node.type !== 'catch' && node.task !== 'pack@1')
+export function stepNodes(steps: RunDescription['steps']): RunDescription['steps'] {
+  return steps.filter((step) => !step.compensates && step.type !== 'catch' && step.task !== 'pack@1')
 }
 
 /** Checks that the timeout of each signal counts from the end of the preceding step. */
-export function* earlyTimeouts({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
+export function* earlyTimeouts({ steps: nodes }: RunDescription, history: readonly HistoryEvent[]): Generator<string> {
   const steps = stepNodes(nodes)
   for (const [at, { type, name }] of steps.entries()) {
-    const timeout = history.find(({ node }) => type === 'signal' && node === name)
+    const timeout = history.find(({ step }) => type === 'signal' && step === name)
     if (timeout === undefined) continue
     const ready = history.find(({ changes }) => changes[steps[at - 1]!.name] === 'completed')
     if (ready === undefined || timeout.timestamp < ready.timestamp + SIGNAL_TIMEOUT_MS) yield `${name} timed out early`
@@ -77,21 +77,21 @@ export function* earlyTimeouts({ nodes }: RunGraph, history: readonly HistoryEve
 }
 
 /** Checks the concurrency of maps, and that compensations start in reverse order and only when nothing else runs. */
-export function* orderViolations({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
+export function* orderViolations({ steps }: RunDescription, history: readonly HistoryEvent[]): Generator<string> {
   /** The tasks and commands in progress, and the open children, each with the name of its step. */
   const inProgress = new Map<string, string>()
   /** The steps that have had a stuck child. Other compensations may overtake theirs. */
   const heldBack = new Set<string>()
-  let lastCompensated = nodes.length
-  for (const { type, node = '', child, changes } of history) {
+  let lastCompensated = steps.length
+  for (const { type, step: node = '', child, changes } of history) {
     if (type === 'childStuck') heldBack.add(node)
     if (type === 'childStarted' || type === 'sent') inProgress.set(child ?? node, node)
     else if (child || ['completed', 'failed', 'aborted'].includes(type)) inProgress.delete(child ?? node)
     if ([...inProgress.values()].filter((step) => step === node).length > MAP_CONCURRENCY)
       yield `${node} had too many open children`
-    for (const { name, task, compensates } of nodes.filter((each) => changes[each.name] === 'running')) {
+    for (const { name, task, compensates } of steps.filter((each) => changes[each.name] === 'running')) {
       if (compensates !== undefined) {
-        const index = nodes.findIndex((each) => each.name === compensates)
+        const index = steps.findIndex((each) => each.name === compensates)
         if (inProgress.size > 0) yield `${name} started while ${[...inProgress.values()]} was running`
         if (index > lastCompensated && !heldBack.has(compensates)) yield `${name} started out of order`
         if (!heldBack.has(compensates)) lastCompensated = index

@@ -7,7 +7,7 @@ import {
   NonRetryableError,
   type Ref,
   RejectedError,
-  type RunGraph,
+  type RunDescription,
   type StepError,
   type StepOutcome,
   type TaskContext,
@@ -198,14 +198,14 @@ export class SagaWorkload {
     held.push(...[...this.#charges.values()].filter((key) => key !== null))
     for await (const { id, status } of app.listRuns({ workflow: 'saga' })) {
       const run = app.getRun('saga', id)
-      const [graph, history] = await Promise.all([run.graph(), run.history()])
+      const [description, history] = await Promise.all([run.describe(), run.history()])
       for (const { type } of history) this.#world.count(type)
       this.#world.count(`saga ${status}`)
       const own = held.filter((key) => key.startsWith(`${id}/`)).sort()
       const problems = [
-        ...this.#compare(graph, own),
-        ...orderViolations(graph, history),
-        ...earlyTimeouts(graph, history),
+        ...this.#compare(description, own),
+        ...orderViolations(description, history),
+        ...earlyTimeouts(description, history),
       ]
       this.#world.report(problems.map((problem) => `in the ${status} saga ${id}, ${problem}`))
     }
@@ -216,14 +216,17 @@ export class SagaWorkload {
     await app.listRuns({ workflow: 'saga' }).retry()
     for await (const { id } of app.listRuns({ workflow: 'saga', status: 'stuck' })) {
       const run = app.getRun('saga', id)
-      const { nodes } = await run.graph()
-      const late = nodes.filter(({ hasLateResult }) => hasLateResult).map(({ name }) => name)
-      const refunds = nodes.filter(({ status, compensates }) => status === 'stuck' && late.includes(compensates!))
+      const { steps } = await run.describe()
+      const late = steps.filter(({ hasLateResult }) => hasLateResult).map(({ name }) => name)
+      const refunds = steps.filter(({ status, compensates }) => status === 'stuck' && late.includes(compensates!))
       for (const { name } of refunds) await run.retry(name).catch(ignoreExpectedError)
     }
   }
 
-  *#compare({ id, status, input, nodes, error, deadline, updatedAt }: RunGraph, held: string[]): Generator<string> {
+  *#compare(
+    { id, status, input, steps: nodes, error, deadline, updatedAt }: RunDescription,
+    held: string[],
+  ): Generator<string> {
     const { values, taken, fails } = sagaOracle(input as SagaStep[])
     const isJustified =
       status === 'completed'

@@ -76,7 +76,7 @@ export class SlowChargeWorkload {
     for await (const { id, status } of app.listRuns({ workflow: 'payment' })) {
       if (status !== 'running' && status !== 'stuck') continue
       const run = app.getRun('payment', id)
-      const [, refund] = (await run.graph()).nodes
+      const [, refund] = (await run.describe()).steps
       if (refund!.status === 'stuck') await run.retry(refund!.name).catch(ignoreExpectedError)
       open.push(`payment/${id} is ${status}`)
     }
@@ -86,14 +86,14 @@ export class SlowChargeWorkload {
   async verify(app: App): Promise<void> {
     for await (const { id, status } of app.listRuns({ workflow: 'payment' })) {
       const history = await app.getRun('payment', id).history()
-      const ofCharge = history.filter(({ node }) => node === 'slow-charge')
+      const ofCharge = history.filter(({ step }) => step === 'slow-charge')
       // An owner ends a lost attempt of a stopping run itself, so that event names no host.
       const wasLost = ofCharge.some(
         ({ type, host }) => type === 'reassigned' || type === 'interrupted' || (type === 'aborted' && !host),
       )
       if (this.#accountOf(id).hasOverlap && !wasLost)
         this.#world.report([`in payment/${id}, a retry or refund began while the charge was known to be running`])
-      const lastLate = history.findLastIndex(({ type, node }) => type === 'discarded' && node === 'slow-charge')
+      const lastLate = history.findLastIndex(({ type, step }) => type === 'discarded' && step === 'slow-charge')
       const refundStarts = [...history.keys()].filter((at) => history[at]!.changes['slow-refund'] === 'running')
       const isOvertaken = refundStarts.length > 0 && refundStarts.at(-1)! < lastLate
       if (isOvertaken) this.#world.count('charges after their refund')

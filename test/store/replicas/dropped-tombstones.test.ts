@@ -67,7 +67,7 @@ describe.each<[string, (harness: StoreHarness) => Promise<void>]>([
   ['the meta index is empty', loseIndex],
   ['the meta index is empty after a restart', (harness) => loseIndex(harness).then(() => restart(harness))],
 ])('once the tombstone of an absorbed range is dropped, and %s', (_, forget) => {
-  it('a late request does not recreate the voter that a skipped split had given it', async () => {
+  it('a removed replica never returns after a skipped split, or it could vote twice', async () => {
     const harness = await StoreHarness.open({ nodes: 3 })
     const child = rangeOf(CHILD, { start: k('m'), end: null }, 2)
     await sendSnapshot(harness, { span: { start: DATA_SPAN.start, end: k('m') }, generation: child.generation })

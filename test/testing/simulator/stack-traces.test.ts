@@ -16,8 +16,8 @@ async function failIn(directory: string, file: string): Promise<{ hash: string; 
     const host = await cluster.host({ name: 'shop', workflows: [payment], tasks: [charge] })
     const run = await host.start(payment, undefined, { id: 'a' })
     await expect(run.result()).rejects.toThrow('on purpose')
-    const { nodes } = await run.graph()
-    return nodes[0]!.failure?.stack
+    const { steps } = await run.describe()
+    return steps[0]!.failure?.stack
   })
   return { hash: cluster.hash, stack }
 }

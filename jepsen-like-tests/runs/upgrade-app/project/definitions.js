@@ -220,7 +220,7 @@ export const trip = graph('trip', FEW_SHARDS, (w, id) => w.child(booking, id))
 export const order = graph('order', FEW_SHARDS, (w, id) => w.after(w.run(join, id)).call(Account, id).deposit(1))
 
 export const reveal = fn('reveal', FEW_SHARDS, () => [...process.env.API_KEY].reverse().join(''))
-export const square = fn('square', { ...FEW_SHARDS, isolated: true, concurrency: 1 }, (_, n) => n * n)
+export const square = fn('square', { ...FEW_SHARDS, isolated: true }, (_, n) => n * n)
 
 export const tick = graph('tick', FEW_SHARDS, (w, { scheduledAt }) =>
   w.call(Account, 'ticks').deposit(1, `${scheduledAt}`),

@@ -29,7 +29,7 @@ export interface Endpoint {
   readonly permission: AppVerb
   readonly rules: AccessRules
   /** A change waits for the one that it names as its predecessor. */
-  readonly isChange?: boolean
+  readonly isWrite?: boolean
   /** The request is a watch of an entity that tracks presence. */
   readonly makesPresent?: boolean
   /** Gets a request that has been admitted, and returns its reply. */

@@ -56,7 +56,7 @@ function entityEndpoints(definition: EntityDefinition, { commands = [], views = 
   const watch = (request: SocketRequest) => serveWatch(request, definition)
   const makesPresent = definition.presence !== undefined
   return [
-    ...commands.map((name) => ({ op: 'call', name, permission: 'call', isChange: true, serve }) as const),
+    ...commands.map((name) => ({ op: 'call', name, permission: 'call', isWrite: true, serve }) as const),
     ...views.map((name) => ({ op: 'query', name, permission: 'view', serve: query }) as const),
     ...views.map((name) => ({ op: 'watch', name, permission: 'view', makesPresent, serve: watch }) as const),
   ]

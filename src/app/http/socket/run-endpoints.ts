@@ -38,7 +38,7 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
   const { priority, labels, reuseId } = exposure
   const change = (serve: (request: SocketRequest, exposed: ExposedWorkflow) => Promise<unknown>) => ({
     permission: 'call' as const,
-    isChange: true,
+    isWrite: true,
     serve: (request: SocketRequest) => serve(request, { workflow, priority, labels, reuseId }),
   })
   const watch = (request: SocketRequest) => serveWatch(request, { workflow, reuseId })

@@ -243,7 +243,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   /** A request keeps its number and its memory until its handler has returned, even if the client has ended it. */
   async #serve(request: SocketRequest, endpoint: Endpoint, inputBytes: number): Promise<void> {
     const { n } = request.message
-    const onAnswered = endpoint.isChange ? this.#order.begin(n) : undefined
+    const onAnswered = endpoint.isWrite ? this.#order.begin(n) : undefined
     request.releaseSuccessor = () => onAnswered?.(request.hasOutcome ? 'outcome' : 'noOutcome')
     this.#requests.set(n, request)
     if (endpoint.makesPresent) this.presence.expect(request)
@@ -271,7 +271,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   async #answer(request: SocketRequest, endpoint: Endpoint): Promise<WireError | undefined> {
     const { message, access, signal } = request
     try {
-      if (endpoint.isChange) await this.#awaitPredecessor(message)
+      if (endpoint.isWrite) await this.#awaitPredecessor(message)
       const isHandshake = request.hasValue && endpoint.op.startsWith('watch')
       await awaitTurn(this.#deps.shared.scheduler, { address: this.ticket.address, caller: this.caller, isHandshake })
       signal.throwIfAborted()
@@ -290,11 +290,11 @@ export class SocketSession implements SocketEvents, RequestHost {
     }
   }
 
-  #sendReply(request: SocketRequest, { isChange }: Endpoint, reply: unknown): void {
+  #sendReply(request: SocketRequest, { isWrite }: Endpoint, reply: unknown): void {
     try {
       if (sizeOf(reply, REQUEST_BYTES) >= REQUEST_BYTES) this.ticket.admitWork()
     } catch (error) {
-      throw isChange ? new HoldfastError('OUTCOME_UNKNOWN', 'there is no room for the reply') : error
+      throw isWrite ? new HoldfastError('OUTCOME_UNKNOWN', 'there is no room for the reply') : error
     }
     this.wire.send({ op: 'reply', n: request.message.n, body: valueToJson(reply) })
     request.hasOutcome = true

@@ -17,7 +17,7 @@ import {
 } from '../entity/calls/typed-commands.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { compareIds, type RowKey, shardNumber } from '../entity/rows.js'
-import type { Context } from '../entity/types.js'
+import type { EntityContext } from '../entity/types.js'
 
 export interface CommitId {
   readonly id: string
@@ -133,7 +133,7 @@ const events = {
   },
 }
 
-export type PartitionContext = Context<PartitionState, typeof events>
+export type PartitionContext = EntityContext<PartitionState, typeof events>
 
 /** The commands with which an operator repairs a consumer. `ConsumerHandle` sends them to the partitions. */
 export const partitionCommands = defineCommands({

@@ -4,7 +4,7 @@
  */
 import type { Duration } from '../../../common/base/duration.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import type { Context, Entity, EventOf } from '../entity/types.js'
+import type { Entity, EntityContext, EventOf } from '../entity/types.js'
 
 /** The options of {@link consumer}. */
 export interface ConsumerOptions<E, S = unknown> {
@@ -113,7 +113,7 @@ export type ConsumedState<S> =
  * The second argument of a consumer's handler. If the handler succeeds, its writes and messages are committed
  * atomically with the consumer's offset.
  */
-export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'> {
+export interface ConsumerContext extends Pick<EntityContext<unknown, unknown>, 'send'> {
   /**
    * The partition number, starting at 0. An entity always maps to the same partition, and each partition has its own
    * rows.

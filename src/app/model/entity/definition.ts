@@ -31,11 +31,11 @@ import type { Listing } from './shard/listing.js'
 import type { Backfill } from './state/fields.js'
 import type {
   Commands,
-  Context,
   CreatedByOption,
   Creation,
   Entity,
   EntityBehavior,
+  EntityContext,
   EntityModel,
   LiveTypes,
   Reducers,
@@ -109,6 +109,7 @@ export const RESERVED_NAMES: readonly string[] = [
   'query',
   'stateAt',
   'watch',
+  'watchEvents',
   'withOptions',
   'then',
   'toJSON',
@@ -270,7 +271,7 @@ export function builtInEntity<S, E extends Reducers<S>>(
 ): EntityDefinition {
   expectName(`the name of the ${category}`, type)
   const guarded = Object.entries(behavior.commands).map(([name, command]) => {
-    const handler = (ctx: Context<S, E>, ...args: never[]) => {
+    const handler = (ctx: EntityContext<S, E>, ...args: never[]) => {
       if (ctx.caller?.includes('/')) return command(ctx, ...args)
       throw new RejectedError('NOT_AN_ENTITY', `${type} is a ${category}, and cannot be called as an entity`)
     }

@@ -130,7 +130,7 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
-  /** The total number of changes that the shard has ever had. See `isChange`. */
+  /** The total number of changes that the shard has ever had. See `changesState`. */
   readonly changes?: number
   /** The number of runs with each status and each tag. */
   readonly counts?: Readonly<Record<string, number>>

@@ -27,7 +27,7 @@ export type Schemas<Args> = never[] extends Args ? readonly Schema[] : { readonl
 /** Reducers by event name. Each mutates the state `S` in place. */
 export type Reducers<S> = Record<string, (state: S, event: never) => void>
 /** Command handlers by name, for the state `S` and the reducers `E`. */
-export type Commands<S, E> = Record<string, (ctx: Context<S, E>, ...args: never[]) => unknown>
+export type Commands<S, E> = Record<string, (ctx: EntityContext<S, E>, ...args: never[]) => unknown>
 /** Views by name. Each computes a value from the state `S`. */
 export type Views<S> = Record<string, View<S>>
 
@@ -71,7 +71,7 @@ export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arg
  * The first argument of a command, a timer handler or `onRejected`. Everything that a handler does through it is
  * committed atomically with the reply. It is valid only until the handler returns.
  */
-export interface Context<S, E> {
+export interface EntityContext<S, E> {
   /** The id of this entity. */
   readonly id: string
   /** The current state, including the effects of the events emitted so far. Only reducers may change it. */
@@ -150,7 +150,7 @@ export interface Context<S, E> {
   ): { readonly [Name in keyof C]: (...args: Immutable<Arguments<C[Name]>>) => void }
 }
 
-/** A command call that one entity has sent to another with {@link Context.send}. */
+/** A command call that one entity has sent to another with {@link EntityContext.send}. */
 export interface Message {
   /** The receiver's entity type. */
   readonly type: string
@@ -236,9 +236,9 @@ export interface EntityModel<S, E> {
  */
 export interface PresenceOptions<S, E> {
   /** Called when a caller becomes present. Further tabs, a reload or a deploy do not call it again. */
-  readonly onConnect?: (ctx: Context<S, E>, caller: string) => void
+  readonly onConnect?: (ctx: EntityContext<S, E>, caller: string) => void
   /** Called when a present caller has been gone for `grace`. It is not called if the entity is deleted. */
-  readonly onDisconnect?: (ctx: Context<S, E>, caller: string) => void
+  readonly onDisconnect?: (ctx: EntityContext<S, E>, caller: string) => void
   /**
    * How long a caller stays present after closing its last tab, at least one second. If its connection breaks instead,
    * it stays for up to 15 seconds more.
@@ -249,7 +249,7 @@ export interface PresenceOptions<S, E> {
 }
 
 /** The first argument of a tick. Using it to emit, send, set a timer or delete makes the tick a commit. */
-export interface TickContext<S, E, I> extends Context<S, E> {
+export interface TickContext<S, E, I> extends EntityContext<S, E> {
   /** The latest input of each present caller that has one. It is read-only. */
   readonly inputs: ReadonlyMap<string, Immutable<I>>
 }
@@ -326,16 +326,16 @@ export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views
    * For `add(ctx, sku: string, count: number)`, write `{ add: [z.string(), z.int().positive()] }`.
    */
   readonly schemas?: NoInfer<SchemasByName<C> & SchemasByName<V>>
-  /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
-  readonly timers?: Readonly<Record<string, (ctx: Context<S, E>, key: string) => void>>
+  /** The handlers for {@link EntityContext.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
+  readonly timers?: Readonly<Record<string, (ctx: EntityContext<S, E>, key: string) => void>>
   /** Read-only functions of the state, for `query` and `watch`. See {@link View}. */
   readonly views?: V
   /**
    * Called when the receiver of a message rejects it or fails. Without this handler, or if it throws five times, the
    * message is dead-lettered.
    */
-  readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
-  /** Tracks which callers watch the entity. Pass `{}` if {@link Context.present} is all that you need. */
+  readonly onRejected?: (ctx: EntityContext<S, E>, message: Message, error: RejectedError) => void
+  /** Tracks which callers watch the entity. Pass `{}` if {@link EntityContext.present} is all that you need. */
   readonly presence?: PresenceOptions<S, E>
   /** Adds a live state and a game loop. It implies `presence`. */
   readonly live?: LiveOptions<S, E, W, I, LV>

@@ -15,7 +15,7 @@ import { HandlerContext } from '../entity/context.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { PendingMessage, RowWrite } from '../entity/rows.js'
-import type { Context } from '../entity/types.js'
+import type { EntityContext } from '../entity/types.js'
 import { isEqualValue } from '../entity/values/equality.js'
 import { decode, encode } from '../entity/values/values.js'
 import {
@@ -46,7 +46,7 @@ import { freeStarts, hasRoomForHolder, initialState, type LimiterState, recentSt
 /** While the front of the queue needs a refill, a timer keeps the app awake and repeats a read that has failed. */
 const REFILL_RETRY_MS = 1_000
 
-export type LimiterContext = Context<LimiterState, typeof reducers> & { readonly state: LimiterState }
+export type LimiterContext = EntityContext<LimiterState, typeof reducers> & { readonly state: LimiterState }
 
 /** The limiter type of one host, with what `LimiterDriver` needs. */
 export interface LimiterDefinition extends EntityDefinition {

@@ -1,7 +1,7 @@
 /** The state and events of an app's scheduler. The limits keep that state within one row. */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { RejectedError } from '../entity/calls/outcome.js'
-import type { Context } from '../entity/types.js'
+import type { EntityContext } from '../entity/types.js'
 import type { Schedule, ScheduledRun, ScheduleStatus } from './types.js'
 
 const SCHEDULES_MAX = 100
@@ -20,7 +20,7 @@ export interface SchedulerState {
   readonly schedules: Map<string, ScheduleStatus>
 }
 
-export type SchedulerContext = Context<SchedulerState, typeof reducers>
+export type SchedulerContext = EntityContext<SchedulerState, typeof reducers>
 
 export interface Skip {
   readonly name: string

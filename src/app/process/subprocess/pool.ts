@@ -18,7 +18,7 @@ const IDLE_TIMEOUT_MS = 60_000
 const ABORT_GRACE_MS = 5_000
 
 /**
- * The production `TaskIsolation`. A subprocess serves only one task, so the task's `concurrency` bounds their number,
+ * The production `TaskIsolation`. A subprocess serves only one task, so the task's `concurrencyPerHost` bounds their number,
  * and its leaks cannot fail another task.
  */
 export class SubprocessPool implements TaskIsolation {

@@ -181,13 +181,29 @@ export const UNKNOWN_FEED = 'unknown'
  * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. In a view
  * of the durable state, the position is a revision.
  */
-export type ViewCursor = readonly [
+export interface ViewCursor {
+  readonly caller: string | null
+  readonly feed: string | null
+  readonly position: number
+  /** Describes an HTTP client, for its quotas. Null for the app's own code. */
+  readonly visitor: Visitor | null
+}
+
+/** A poll can have hundreds of cursors and is repeated for every change, so they travel without their field names. */
+export type PackedViewCursor = readonly [
   caller: string | null,
   feed: string | null,
   position: number,
-  /** Describes an HTTP client, for its quotas. Null for the app's own code. */
   visitor: Visitor | null,
 ]
+
+export function packViewCursor({ caller, feed, position, visitor }: ViewCursor): PackedViewCursor {
+  return [caller, feed, position, visitor]
+}
+
+export function unpackViewCursor([caller, feed, position, visitor]: PackedViewCursor): ViewCursor {
+  return { caller, feed, position, visitor }
+}
 
 /** A long poll for a process's watchers of one durable or live view. It returns once any of them has a newer value. */
 export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'caller'> {
@@ -206,7 +222,7 @@ export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'calle
    * update for each watcher that it refuses.
    */
   readonly isAdmission?: true
-  readonly cursors: readonly ViewCursor[]
+  readonly cursors: readonly PackedViewCursor[]
 }
 
 /** One change of a view: an edit of the value before, as JSON text (see apply-edit.ts), or an encoded `Outcome`. */

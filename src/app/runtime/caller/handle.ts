@@ -7,7 +7,7 @@ import {
 } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
-import type { HandleOptions } from '../../model/app-types.js'
+import type { EntityWatchOptions, HandleOptions } from '../../model/app-types.js'
 import type { Visitor } from '../../model/entity/calls/visitor.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
@@ -15,7 +15,7 @@ import type { EncodedArguments } from '../../model/entity/values/schema.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values/values.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
-import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
+import { type AnyWatchOptions, type WatchContext, watchEvents, watchView } from './watch.js'
 
 export interface HandleContext extends WatchContext {
   readonly limits: AppLimits
@@ -49,10 +49,10 @@ export interface IdempotencyKey {
 }
 
 /**
- * Implements `Handle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
+ * Implements `EntityHandle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
  * need the entity's definition at run time.
  */
-export class EntityHandle {
+export class UntypedEntityHandle {
   readonly #context: HandleContext
   readonly #target: EntityAddress
   readonly #settings: HandleSettings
@@ -68,7 +68,7 @@ export class EntityHandle {
         },
       },
     )
-    Object.setPrototypeOf(EntityHandle.prototype, commands)
+    Object.setPrototypeOf(UntypedEntityHandle.prototype, commands)
   }
 
   constructor(context: HandleContext, target: EntityAddress, settings: HandleSettings) {
@@ -77,12 +77,12 @@ export class EntityHandle {
     this.#settings = settings
   }
 
-  as(caller: string): EntityHandle {
+  as(caller: string): UntypedEntityHandle {
     expectCaller(caller)
-    return new EntityHandle(this.#context, this.#target, { ...this.#settings, caller })
+    return new UntypedEntityHandle(this.#context, this.#target, { ...this.#settings, caller })
   }
 
-  withOptions(options: AnyHandleOptions): EntityHandle {
+  withOptions(options: AnyHandleOptions): UntypedEntityHandle {
     expectOptions(options, {
       timeout: 'a duration or undefined',
       consistency: 'a string or undefined',
@@ -100,7 +100,7 @@ export class EntityHandle {
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
     const key =
       idempotencyKey === undefined ? before.key : parseIdempotencyKey(withStepTime(idempotencyKey, before.stepKeys))
-    return new EntityHandle(this.#context, this.#target, {
+    return new UntypedEntityHandle(this.#context, this.#target, {
       caller: before.caller,
       timeoutMs: callTimeoutMs(timeout),
       isStale,
@@ -132,10 +132,15 @@ export class EntityHandle {
     return this.#context.requests.query(request, this.#settings.timeoutMs).promise
   }
 
-  watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
-    expectNoExtraArguments('watch', extra, 'read the updates with for await')
+  watch(view: unknown, options: AnyWatchOptions = {}, ...extra: unknown[]): AsyncIterable<object> {
+    expectNoCallback('watch', options, extra)
     const { caller, timeoutMs, checkedArgs } = this.#settings
-    return watch(this.#context, { ...this.#target, caller, timeoutMs, checkedArgs }, options)
+    return watchView(this.#context, { ...this.#target, caller, timeoutMs, checkedArgs }, view, options)
+  }
+
+  watchEvents(options: EntityWatchOptions = {}, ...extra: unknown[]): AsyncIterable<object> {
+    expectNoCallback('watchEvents', options, extra)
+    return watchEvents(this.#context, { ...this.#target, timeoutMs: this.#settings.timeoutMs }, options)
   }
 
   #call(name: string, values: readonly unknown[]): Promise<unknown> {
@@ -177,6 +182,12 @@ export class EntityHandle {
   #encode(args: readonly unknown[]): Uint8Array {
     return args.length === 0 ? NO_ARGUMENTS : encodeChecked('the arguments', args, this.#context.limits)
   }
+}
+
+/** A page's `watch` takes a callback. Whoever passes one here never starts the iteration, so this must throw at once. */
+function expectNoCallback(method: string, options: unknown, extra: readonly unknown[]): void {
+  const surplus = typeof options === 'function' ? [options] : extra
+  expectNoExtraArguments(method, surplus, 'read the updates with for await')
 }
 
 /** Validates the `timeout` option of an app or a handle, and returns it in milliseconds. */

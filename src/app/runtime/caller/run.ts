@@ -25,8 +25,8 @@ import type {
   StartOptions,
   UpdateOptions,
 } from '../../model/workflow/api/run-types.js'
-import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/api/start-options.js'
-import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/api/types.js'
+import { expectRunOptions, RUN_OPTION_TYPES, toStoredRunOptions } from '../../model/workflow/api/start-options.js'
+import type { HistoryEvent, Journal, RunDescription, RunOptions, RunStatus } from '../../model/workflow/api/types.js'
 import { isExpectedRun } from '../../model/workflow/commands/owner.js'
 import { runCommands } from '../../model/workflow/commands/protocol.js'
 import { isStalePlan } from '../../model/workflow/commands/restart.js'
@@ -37,7 +37,14 @@ import { hasResult, isFinished, type RunState } from '../../model/workflow/state
 import type { PublishedReply } from '../../model/workflow/views/function-views.js'
 import type { RunAddress } from '../base/messages.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
-import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'
+import {
+  readDescription,
+  readDescriptionOfOpenSteps,
+  readHistory,
+  readJournal,
+  readRun,
+  readWithRun,
+} from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, type ClientCall, callBuiltIn, requireEntityType } from './built-in.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
@@ -62,7 +69,8 @@ export async function startRun(
 ): Promise<Run> {
   expectOptions(options, { id: 'a string or undefined', ...RUN_OPTION_TYPES })
   const { id = context.newCallId(), ...runOptions } = options
-  const { fairnessKey = '', priority, owner, labels, reuseId, signal } = runOptionsOf(runOptions)
+  expectRunOptions(runOptions)
+  const { fairnessKey = '', priority, owner, labels, reuseId, withSignal } = runOptions
   if (reuseId !== undefined && options.id === undefined)
     throw invalidArgument('id', undefined, 'an id, because reuseId is set')
   expectPriority(priority)
@@ -74,9 +82,9 @@ export async function startRun(
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   // If there is no option but the fairness key, the command takes just that string.
-  const sentOptions = [priority, owner ?? undefined, labels, reuseId, signal].every((each) => each === undefined)
+  const sentOptions = [priority, owner ?? undefined, labels, reuseId, withSignal].every((each) => each === undefined)
     ? fairnessKey
-    : runOptions
+    : toStoredRunOptions(runOptions)
   const startedAt = await callBuiltIn(
     context,
     { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id, ...clientCall },
@@ -111,7 +119,7 @@ function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'time
 }
 
 /**
- * Implements `Run`. Changes and `result` go to the host that owns the run; the graph and history are read from the
+ * Implements `Run`. Changes and `result` go to the host that owns the run; the description and history are read from the
  * store.
  */
 export class RunHandle implements Run {
@@ -183,7 +191,7 @@ export class RunHandle implements Run {
     return startRun(this.#context, this.workflow, input, { ...options, id: this.id }, this.#clientCall)
   }
 
-  /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
+  /** Unlike `describe`, this does not read the journal. A function that has returned counts as completed. */
   async readStatus(): Promise<RunStatus> {
     const run = this.#requireExpectedRun(await readRun(this.#context.db, await this.#key()))
     return hasResult(run) ? 'completed' : run.status
@@ -205,7 +213,7 @@ export class RunHandle implements Run {
       if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE'))
         throw error
       const name = `${this.workflow}/${this.id}`
-      const advice = `the run continues: call result() again, or see what it waits for with graph() or holdfast workflow describe ${name}`
+      const advice = `the run continues: call result() again, or see what it waits for with describe() or holdfast workflow describe ${name}`
       const problem = await findRunProblem(this.#context.clock, this.#readOpenSteps())
       const unavailability = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
       const reason = problem === null ? unavailability : ` (${problem})`
@@ -321,8 +329,8 @@ export class RunHandle implements Run {
     return deleteRun(this.#context, await this.#key(), this.#startedAt)
   }
 
-  async graph(): Promise<RunGraph> {
-    return this.#read(readGraph)
+  async describe(): Promise<RunDescription> {
+    return this.#read(readDescription)
   }
 
   async history(): Promise<HistoryEvent[]> {
@@ -333,9 +341,9 @@ export class RunHandle implements Run {
     return this.#read(readJournal)
   }
 
-  /** Unlike `graph`, this leaves out the steps that are only in a function's journal. */
-  async #readOpenSteps(): Promise<RunGraph> {
-    return readOpenGraph(this.#context.db, await this.#key())
+  /** Unlike `describe`, this leaves out the steps that are only in a function's journal. */
+  async #readOpenSteps(): Promise<RunDescription> {
+    return readDescriptionOfOpenSteps(this.#context.db, await this.#key())
   }
 
   /** Checks after the read that the run is the expected one. A check before it would miss a replacement in between. */

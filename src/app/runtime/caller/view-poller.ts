@@ -12,6 +12,7 @@ import { encodeChecked } from '../../model/entity/values/values.js'
 import {
   type EntityAddress,
   FORMER_FEED_PREFIX,
+  packViewCursor,
   type Success,
   UNKNOWN_FEED,
   VIEW_CURSORS_MAX,
@@ -66,8 +67,9 @@ interface Poll {
 }
 
 function firstCursorOf({ caller, visitor, follows, hasValue, from = 0 }: ViewWatchOptions): ViewCursor {
-  if (follows !== undefined) return [caller, FORMER_FEED_PREFIX + follows.feed, follows.position, visitor ?? null]
-  return [caller, hasValue ? UNKNOWN_FEED : null, from, visitor ?? null]
+  const watcher = { caller, visitor: visitor ?? null }
+  if (follows !== undefined) return { ...watcher, feed: FORMER_FEED_PREFIX + follows.feed, position: follows.position }
+  return { ...watcher, feed: hasValue ? UNKNOWN_FEED : null, position: from }
 }
 
 function firstPollOf(deps: ViewPollerDeps, options: ViewWatchOptions) {
@@ -133,8 +135,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   }
 
   deliver({ feed, steps: entries }: ViewUpdate, change: ViewChange): void {
-    const [caller, , , visitor] = this.cursor
-    this.cursor = [caller, feed, entries.at(-1)!.position, visitor]
+    this.cursor = { ...this.cursor, feed, position: entries.at(-1)!.position }
     this.timeoutMs = null
     this.isAdmitted = true
     this.#reader?.resolve({ done: false, value: change })
@@ -183,7 +184,8 @@ export class ViewPoller {
   async admit(options: ViewWatchOptions): Promise<void> {
     if (this.#deps.isClosed) return
     const { target, cursor, timeoutMs } = firstPollOf(this.#deps, options)
-    const request = this.#deps.requests.query({ ...target, isAdmission: true, cursors: [cursor] }, timeoutMs)
+    const cursors = [packViewCursor(cursor)]
+    const request = this.#deps.requests.query({ ...target, isAdmission: true, cursors }, timeoutMs)
     const reply = await awaitPoll(this.#deps, options.signal, request)
     if (reply?.type !== 'views') return
     // The only entry of a refusal is an error, which this throws.
@@ -214,7 +216,8 @@ export class ViewPoller {
   async #poll(watches: readonly ViewWatch[]): Promise<void> {
     const { target, timeoutMs } = watches[0]!
     try {
-      const request = this.#deps.requests.query({ ...target, cursors: watches.map(({ cursor }) => cursor) }, timeoutMs)
+      const cursors = watches.map(({ cursor }) => packViewCursor(cursor))
+      const request = this.#deps.requests.query({ ...target, cursors }, timeoutMs)
       const poll = { request, open: watches.length }
       for (const watch of watches) watch.poll = poll
       this.#onReply(watches, await awaitPoll(this.#deps, undefined, request))
@@ -239,7 +242,7 @@ export class ViewPoller {
 
   #deliver(update: ViewUpdate, listed: readonly ViewWatch[]): void {
     const watches = update.cursors.map((at) => listed[at]!)
-    const [, lastFeed] = watches[0]!.cursor
+    const lastFeed = watches[0]!.cursor.feed
     const change = new ViewChange(update, update.feed !== lastFeed)
     for (const watch of watches) {
       watch.poll = null

@@ -10,11 +10,6 @@ import type { EntityAddress, EventsRequest } from '../base/messages.js'
 import { awaitPoll, type PollContext } from './poll.js'
 import type { ViewPoller, ViewWatchOptions } from './view-poller.js'
 
-export interface AnyWatchOptions extends EntityWatchOptions, Pick<ViewWatchOptions, 'visitor'> {
-  readonly view?: readonly [string, ...unknown[]]
-  readonly mode?: 'values' | 'events'
-}
-
 export interface WatchContext extends PollContext {
   readonly viewPoller: ViewPoller
 }
@@ -30,45 +25,45 @@ interface Versioned {
   readonly notFound: true | undefined
 }
 
-/** Implements `Handle.watch`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
-export async function* watch(
-  context: WatchContext,
-  watcher: Watcher,
-  options: AnyWatchOptions,
-): AsyncGenerator<object> {
-  expectWatchOptions(options)
-  const { view, signal } = options
-  const updates =
-    view === undefined ? watchEvents(context, watcher, options) : watchView(context, watcher, { ...options, view })
-  for await (const update of updates) {
-    if (context.isClosed || signal?.aborted) return
-    yield update
-  }
-}
+/** Only the HTTP service sets `visitor`. */
+export type AnyWatchOptions = EntityWatchOptions & Pick<ViewWatchOptions, 'visitor'>
 
-async function* watchEvents(
+const WATCH_OPTION_TYPES = { from: 'a whole number or undefined', signal: 'an AbortSignal or undefined' } as const
+
+/** Implements `watchEvents`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
+export async function* watchEvents(
   context: WatchContext,
-  { type, id, timeoutMs }: Watcher,
-  { from, signal }: AnyWatchOptions,
-) {
+  { type, id, timeoutMs }: Omit<Watcher, 'caller'>,
+  options: EntityWatchOptions,
+): AsyncGenerator<object> {
+  expectOptions(options, WATCH_OPTION_TYPES)
+  const { from, signal } = options
   let request: EventsRequest = { op: 'events', type, id, after: from ?? null, isFirst: true }
-  while (!context.isClosed && !signal?.aborted) {
+  while (!hasEnded(context, signal)) {
     const reply = await awaitPoll(context, signal, context.requests.query(request, request.isFirst ? timeoutMs : null))
     if (reply?.type !== 'events') return
-    for (const { revision, bytes } of reply.updates) yield { revision, ...decode<object>(bytes) }
+    for (const { revision, bytes } of reply.updates) {
+      if (hasEnded(context, signal)) return
+      yield { revision, ...decode<object>(bytes) }
+    }
     request = { ...request, after: reply.upTo, isFirst: false }
   }
 }
 
-async function* watchView(
+/** Implements `watch`. `selector` is the name of a view, or a list of its name and its arguments. */
+export async function* watchView(
   context: WatchContext,
   watcher: Watcher,
-  options: AnyWatchOptions & Pick<ViewWatchOptions, 'view'>,
-) {
-  const { view, from, signal, visitor } = options
+  selector: unknown,
+  options: AnyWatchOptions,
+): AsyncGenerator<object> {
+  const view = viewOf(selector)
+  expectOptions(options, { ...WATCH_OPTION_TYPES, visitor: 'an array or undefined' })
+  const { from, signal, visitor } = options
   let received: Versioned | undefined
   for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
     for (const { position: revision, value, notFound } of change.valuesAfter(received?.value)) {
+      if (hasEnded(context, signal)) return
       // When the entity moves to another host, that host sends the last revision again, because it may run other code
       // for the view. The repetition is passed on only if the value differs. The revision `from` is known to the reader
       // too.
@@ -82,18 +77,14 @@ async function* watchView(
   }
 }
 
-function expectWatchOptions(options: AnyWatchOptions): void {
-  expectOptions(options, {
-    view: 'an array or undefined',
-    mode: 'a string or undefined',
-    visitor: 'an array or undefined',
-    from: 'a whole number or undefined',
-    signal: 'an AbortSignal or undefined',
-  })
-  const { mode = 'values', view } = options
-  if (!['values', 'events'].includes(mode)) throw invalidArgument('mode', mode, 'values or events')
-  if ((mode === 'events') !== (view === undefined)) {
-    throw invalidArgument('view', view, "[name, ...arguments], or mode: 'events' without a view")
-  }
-  if (view !== undefined) expectId('the name of the view', view[0])
+function hasEnded(context: WatchContext, signal: AbortSignal | undefined): boolean {
+  return context.isClosed || signal?.aborted === true
+}
+
+function viewOf(selector: unknown): ViewWatchOptions['view'] {
+  if (typeof selector !== 'string' && !Array.isArray(selector))
+    throw invalidArgument('the view', selector, 'its name, or [name, ...arguments]; for events, call watchEvents')
+  const [name, ...args] = typeof selector === 'string' ? [selector] : selector
+  expectId('the name of the view', name)
+  return [name, ...args]
 }

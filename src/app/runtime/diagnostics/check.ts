@@ -61,7 +61,7 @@ import { RunIndexCheck } from './check-run-index.js'
 import { RunLinkCheck } from './check-run-links.js'
 
 /**
- * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
+ * The options of {@link checkApp}. For each listed definition, snapshots are also compared with a replay of the events.
  */
 export interface CheckOptions extends AppDefinitions {
   /**
@@ -70,7 +70,7 @@ export interface CheckOptions extends AppDefinitions {
   readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
 }
 
-/** An entity as {@link check} read it from the store. */
+/** An entity as {@link checkApp} read it from the store. */
 export interface CheckedEntity {
   /** The name of the entity type. */
   readonly type: string
@@ -90,7 +90,7 @@ export interface CheckedEntity {
   readonly rejected: ReadonlySet<string>
 }
 
-/** The findings of {@link check}. */
+/** The findings of {@link checkApp}. */
 export interface CheckResult {
   /** The number of entities checked, including workflow runs and consumer partitions. */
   entities: number
@@ -127,7 +127,7 @@ const STUCK_MS = 20_000
  * const { problems } = await check(db, 'site', { entities: [Counter] })
  * ```
  */
-export function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
+export function checkApp(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   return checkForRepair(db, app, options, () => {})
 }
 

@@ -50,7 +50,7 @@ import { ConsumerClient } from '../caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
 import { deleteEntity, type EntityRestorer, entityRestorer, listEntities, rebuildEntity } from '../caller/entities.js'
 import { eraseHistory } from '../caller/erasure.js'
-import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
+import { callTimeoutMs, type HandleSettings, UntypedEntityHandle } from '../caller/handle.js'
 import { IndexClient } from '../caller/index-handle.js'
 import { LeaseRenewer } from '../caller/leases.js'
 import { discardOutbox, listOutbox } from '../caller/outbox.js'
@@ -307,7 +307,7 @@ class AppImpl implements App {
   /** Here and below, `never` satisfies the generic signatures of `App`, which give users the precise types. */
   entity(definition: unknown, id: string, ...extra: unknown[]): never {
     expectNoExtraArguments('app.entity', extra, ONE_ID)
-    return new EntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
+    return new UntypedEntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
   }
 
   start(workflow: unknown, input?: unknown, options?: StartOptions): Promise<never> {

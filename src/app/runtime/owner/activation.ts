@@ -255,9 +255,9 @@ export class Activation implements ActiveEntity {
 
   /**
    * Adds a transition to the shard's next batch, and tells the driver, the indexes and the watchers about it. The
-   * transition may make watched views run again. `author` names the accounts that pay for that CPU time.
+   * transition may make watched views run again. `writerCpu` pays for that.
    */
-  record(machine: EntityMachine, transition: Transition, author = NO_ACCOUNTS): void {
+  record(machine: EntityMachine, transition: Transition, writerCpu = NO_ACCOUNTS): void {
     const { shard } = this
     this.markUsed()
     this.#maybeOpenOutbox(machine)
@@ -266,7 +266,7 @@ export class Activation implements ActiveEntity {
     shard.commits.addTransition(transition)
     shard.failures.onProgress(this.key.id, machine.pending)
     shard.commits.afterCommit(() => this.#onTransitionCommitted(transition))
-    this.#watchers?.record(machine, transition, author)
+    this.#watchers?.record(machine, transition, writerCpu)
     if (transition.commit.deleted) this.live?.onDeleted(transition.revision)
     shard.stateWarnings.check({ machine, live: this.live })
     this.live?.followPresence()

@@ -1,4 +1,4 @@
-import { isChange } from '../../model/entity/log/commit.js'
+import { changesState } from '../../model/entity/log/commit.js'
 import type { Transition } from '../../model/entity/machine.js'
 import type { RowWrite } from '../../model/entity/rows.js'
 import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard/shard-summary.js'
@@ -67,7 +67,7 @@ export class CommitBatcher {
   addTransition({ rows, commit, listingChange }: Transition): void {
     const stats = this.add(rows, listingChange)
     stats.lastCommitAt = Math.max(stats.lastCommitAt, commit.timeMs)
-    if (isChange(commit)) stats.changes++
+    if (changesState(commit)) stats.changes++
   }
 
   /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */

@@ -25,9 +25,9 @@ export function serveQuery(
   const { load, cpuQuotas } = shard.host
   if (limits.exceeds('hostBytesMax', load.viewBytes)) return respond(overloaded(request.type))
 
-  const accounts = cpuAccountsOf(request.caller, request.visitor)
+  const cpuAccounts = cpuAccountsOf(request.caller, request.visitor)
   const evaluate = () => guard.runView(request, (call) => machine.view(call))
-  const result = cpuQuotas.maybeRefuse(accounts) ?? cpuQuotas.meter(accounts, evaluate)
+  const result = cpuQuotas.maybeRefuse(cpuAccounts) ?? cpuQuotas.meter(cpuAccounts, evaluate)
   const outcome = result instanceof Uint8Array ? result : encode(result)
 
   shard.trackViewBytes(outcome.length)

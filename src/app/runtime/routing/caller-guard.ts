@@ -93,9 +93,9 @@ export class CallerGuard {
   #admit(request: HostRequest): AdmittedRequest {
     const verbs = this.#requirePermissions(request)
     const isTrusted = this.#principal.identity.permissions().allowsApp('host', this.#directory.app, '*')
-    const isChange = request.op === 'calls' || request.op === 'leases' || request.op === 'report'
+    const isWrite = request.op === 'calls' || request.op === 'leases' || request.op === 'report'
     const isRepair = verbs.includes('repair')
-    const isAudited = isRepair || (isChange && this.#principal.auditsCalls(this.#directory.app))
+    const isAudited = isRepair || (isWrite && this.#principal.auditsCalls(this.#directory.app))
     const admitted = { request, isTrusted, isAudited, isRepair }
     if (request.op !== 'calls') return admitted
     if (isTrusted) {

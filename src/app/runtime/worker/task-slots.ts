@@ -5,7 +5,7 @@ import type { Respond } from '../base/messages.js'
 const RESERVATION_TICKS = 5
 
 /**
- * Enforces a task's `concurrency` on one worker: each running job takes one slot.
+ * Enforces a task's `concurrencyPerHost` on one worker: each running job takes one slot.
  *
  * Jobs come from the owners of the runs. An owner first requests slots, and then sends jobs into those that were
  * reserved for it. Free slots are divided evenly among the waiting owners, so the owner in the worker's own process is

@@ -253,7 +253,7 @@ export class Worker implements FunctionHost {
   async #replay(spec: JobSpec): Promise<HostReply> {
     await this.ports.scheduler.backgroundTurn('replays', spec.type)
     const task = this.#tasks.get(spec.task)
-    const result = task?.isDurable && this.#takesJobs() ? await replayForOwner(this, task, spec) : null
+    const result = task?.isWorkflowFunction && this.#takesJobs() ? await replayForOwner(this, task, spec) : null
     if (result === null || !this.#takesJobs()) return unavailable(`the host cannot replay ${spec.task} now`)
     return { type: 'outcomes', outcomes: [encode(result)] }
   }
@@ -275,8 +275,7 @@ export class Worker implements FunctionHost {
     if (!this.#takesJobs() || !this.#slots.get(spec.task)!.maybeTake(owner)) return false
     this.jobsAccepted++
     const task = this.#tasks.get(spec.task)!
-    // `isDurable` marks a workflow function, as opposed to a plain task.
-    const job = new (task.isDurable ? FunctionJob : TaskJob)(this, task, spec, this.nextSerial())
+    const job = new (task.isWorkflowFunction ? FunctionJob : TaskJob)(this, task, spec, this.nextSerial())
     this.#jobs.set(spec.name, job)
     if (!spec.isSuspect) this.#startSoon(job)
     else this.#suspects.add(job)

@@ -1,6 +1,6 @@
 /** The parts of a run's page that only a workflow function has, and the lists of signals, which a graph can have too. */
 import { randomUUID } from 'node:crypto'
-import type { GraphNode, RunGraph } from '../../../app/model/workflow/api/types.js'
+import type { RunDescription, StepDescription } from '../../../app/model/workflow/api/types.js'
 import { isFinished } from '../../../app/model/workflow/state/run.js'
 import { DISCARD_REASONS } from '../../../app/model/workflow/state/unread-signals.js'
 import { PAGE_STEPS, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
@@ -31,13 +31,13 @@ const DIVERGENCE_REPAIRS = [
   'To go on with the new code, restart the run from the step that it recorded there.',
 ]
 
-export function hasDiverged({ type, status, failure }: GraphNode): boolean {
+export function hasDiverged({ type, status, failure }: StepDescription): boolean {
   return type === 'function' && (status === 'retrying' || status === 'stuck') && failure?.name === 'DivergenceError'
 }
 
 /** Shows how the code differs from the run's journal, and what an operator can do about it. */
-export function divergenceNote({ nodes }: RunGraph): Content {
-  const own = nodes.find(hasDiverged)
+export function divergenceNote({ steps }: RunDescription): Content {
+  const own = steps.find(hasDiverged)
   if (own === undefined) return null
   const { message } = own.failure!
   const parts = parseDivergence(message)
@@ -54,16 +54,16 @@ export function divergenceNote({ nodes }: RunGraph): Content {
 }
 
 /** Says what a running function is waiting for. */
-export function waitsNote(graph: RunGraph): Content {
-  if (isFinished(graph.status)) return null
-  const waits = graph.nodes.map((node) => waitOf(graph, node)).filter((wait) => wait !== null)
+export function waitsNote(description: RunDescription): Content {
+  if (isFinished(description.status)) return null
+  const waits = description.steps.map((step) => waitOf(description, step)).filter((wait) => wait !== null)
   if (waits.length === 0) return null
   const more = waits.length > WAITS_SHOWN && dim(`and ${count(waits.length - WAITS_SHOWN)} more`)
   return note('busy', lines([...waits.slice(0, WAITS_SHOWN), more]))
 }
 
-function waitOf(graph: RunGraph, node: GraphNode): Html | null {
-  const { name, type, status, dueAt, waitingFor, children } = node
+function waitOf(description: RunDescription, step: StepDescription): Html | null {
+  const { name, type, status, dueAt, waitingFor, children } = step
   if (type === 'function') return null
   if (waitingFor !== undefined) return html`<b>${name}</b> is waiting for the limit <b>${waitingFor}</b>.`
   if (status === 'retrying' && dueAt !== undefined)
@@ -74,8 +74,10 @@ function waitOf(graph: RunGraph, node: GraphNode): Html | null {
   const until = dueAt !== undefined && [' until ', time(dueAt)]
   if (type === 'timer') return html`Sleeping in <b>${name}</b>${until}.`
   if (type === 'condition') return html`Waiting for a condition${until}.`
-  const question = node.question !== undefined && html` that answers <b>${node.question}</b>`
-  return type === 'signal' ? html`Waiting for the signal <b>${signalNameOf(graph, node)}</b>${question}${until}.` : null
+  const question = step.question !== undefined && html` that answers <b>${step.question}</b>`
+  return type === 'signal'
+    ? html`Waiting for the signal <b>${signalNameOf(description, step)}</b>${question}${until}.`
+    : null
 }
 
 /** Renders the form that sends a signal whose name is typed in. */
@@ -88,9 +90,9 @@ export function anySignalForm(params: Params): Html {
 }
 
 /** Renders the form that sends what an open wait or a handler takes. */
-export function listenerForm(params: Params, graph: RunGraph, node: GraphNode): Html {
-  const { question, isUpdate } = node
-  const name = signalNameOf(graph, node)
+export function listenerForm(params: Params, description: RunDescription, step: StepDescription): Html {
+  const { question, isUpdate } = step
+  const name = signalNameOf(description, step)
   const action = isUpdate ? 'update' : 'signal'
   const subject = question === undefined ? name : `${name} for ${question}`
   return messageForm(
@@ -110,12 +112,16 @@ function messageForm(
 <button>${button}</button></form>`
 }
 
-export function publishedSection({ published = {} }: RunGraph): Content {
+export function publishedSection({ published = {} }: RunDescription): Content {
   const rows = Object.entries(published).map(([name, each]) => [name, value(each)])
   return rows.length > 0 && section('Published values', table(['Name', 'Value'], rows))
 }
 
-export function restartMenu({ status, endingAs, parent }: RunGraph, params: Params, { steps }: StepPage): Content {
+export function restartMenu(
+  { status, endingAs, parent }: RunDescription,
+  params: Params,
+  { steps }: StepPage,
+): Content {
   const isAllowed = status === 'completed' ? parent === undefined : !isFinished(status) && endingAs === undefined
   if (!isAllowed) return null
   const names = steps
@@ -130,7 +136,7 @@ export function restartMenu({ status, endingAs, parent }: RunGraph, params: Para
 <label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
 }
 
-export function unreadSignalsSection({ status, unreadSignals = [] }: RunGraph): Content {
+export function unreadSignalsSection({ status, unreadSignals = [] }: RunDescription): Content {
   if (unreadSignals.length === 0) return null
   const explanation = isFinished(status)
     ? 'The run ended without reading these. They are discarded, unless they wait for the next run.'
@@ -142,7 +148,7 @@ export function unreadSignalsSection({ status, unreadSignals = [] }: RunGraph): 
   return section('Unread signals', [html`<p class="dim">${explanation}${more}</p>`, table(['Signal', 'Data'], rows)])
 }
 
-export function discardedSignalsSection({ discardedSignals }: RunGraph): Content {
+export function discardedSignalsSection({ discardedSignals }: RunDescription): Content {
   if (discardedSignals === undefined) return null
   const { total, last } = discardedSignals
   const rows = last.map((signal) => [

@@ -1,6 +1,6 @@
 /** The tables of steps and of history events on the page of a run. */
 
-import type { ChildRuns, GraphNode, HistoryEvent, TaskFailure } from '../../../app/model/workflow/api/types.js'
+import type { ChildRuns, HistoryEvent, StepDescription, TaskFailure } from '../../../app/model/workflow/api/types.js'
 import { failureLines } from '../../../app/model/workflow/errors/failure.js'
 import { changesOf, describeAttempt, dueText, stepKindOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
@@ -8,33 +8,33 @@ import { badge, count, dim, lines, link, PATHS, table, time, value, withoutChild
 
 const CHILDREN_SHOWN = 10
 
-export function stepsTable(app: string, nodes: readonly GraphNode[], history: readonly HistoryEvent[]): Html {
-  const rows = nodes.map((node) => [
-    lines([node.name, node.compensates && dim(`undoes ${node.compensates}`)]),
-    targetOf(app, node),
-    badge(node.children?.stuck ? 'childStuck' : node.status),
+export function stepsTable(app: string, steps: readonly StepDescription[], history: readonly HistoryEvent[]): Html {
+  const rows = steps.map((step) => [
+    lines([step.name, step.compensates && dim(`undoes ${step.compensates}`)]),
+    targetOf(app, step),
+    badge(step.children?.stuck ? 'childStuck' : step.status),
     lines([
-      value(node.value),
-      node.progress && ['Progress: ', value(node.progress.value)],
-      node.waitingFor && `Waiting for the limit ${node.waitingFor}`,
-      node.error && withoutChildIds(node.error),
-      stackTrace(node.failure),
-      node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)],
-      node.type === 'map' && node.children && mapProgress(node.children),
-      node.children &&
+      value(step.value),
+      step.progress && ['Progress: ', value(step.progress.value)],
+      step.waitingFor && `Waiting for the limit ${step.waitingFor}`,
+      step.error && withoutChildIds(step.error),
+      stackTrace(step.failure),
+      step.dueAt !== undefined && [`${dueText(step)} `, time(step.dueAt)],
+      step.type === 'map' && step.children && mapProgress(step.children),
+      step.children &&
         childLinks(
           app,
-          node.children,
-          history.filter((event) => event.node === node.name),
+          step.children,
+          history.filter((event) => event.step === step.name),
         ),
     ]),
   ])
   return table(['Name', 'Type', 'Status', 'Details'], rows)
 }
 
-export function historyTable(app: string, nodes: readonly GraphNode[], events: readonly HistoryEvent[]): Html {
+export function historyTable(app: string, steps: readonly StepDescription[], events: readonly HistoryEvent[]): Html {
   const rows = events.map((event) => {
-    const type = nodes.find(({ name }) => name === event.node)?.children?.workflow
+    const type = steps.find(({ name }) => name === event.step)?.children?.workflow
     const child =
       event.child && type ? link(PATHS.run, { app, type, id: event.child }, withoutChildIds(event.child)) : event.child
     const aside = [describeAttempt(event), changesOf(event)].filter(Boolean).join('; ')
@@ -46,7 +46,7 @@ export function historyTable(app: string, nodes: readonly GraphNode[], events: r
       value(event.value),
       dim(aside),
     ])
-    return [event.revision, time(event.timestamp), badge(event.type), event.node, details]
+    return [event.revision, time(event.timestamp), badge(event.type), event.step, details]
   })
   return table(['Revision', 'Time', 'Event', 'Step', 'Details'], rows)
 }
@@ -57,11 +57,11 @@ export function stackTrace(failure: TaskFailure | undefined): Content {
   )
 }
 
-function targetOf(app: string, node: GraphNode): Content {
-  const { type, entity, children } = node
+function targetOf(app: string, step: StepDescription): Content {
+  const { type, entity, children } = step
   if (entity) return html`command to ${link(PATHS.entity, { app, ...entity }, `${entity.type}/${entity.id}`)}`
   if (children) return html`${type} of ${link(PATHS.runs, { app, type: children.workflow }, children.workflow)}`
-  return stepKindOf(node)
+  return stepKindOf(step)
 }
 
 function mapProgress({ completed, total }: ChildRuns): Html {

@@ -1,10 +1,10 @@
 /** The table of runs, in which each child is nested under its parent. */
 import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { type EntityKey, keys, parseLogKey, type ShardKey, shardNumber } from '../../../app/model/entity/rows.js'
-import type { RunGraph } from '../../../app/model/workflow/api/types.js'
+import type { RunDescription } from '../../../app/model/workflow/api/types.js'
 import { CHILD_ID_PREFIX } from '../../../app/model/workflow/graphs/graph.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../../app/runtime/storage/inspect/lists.js'
-import { readGraph, readHistory, readOpenGraph } from '../../../app/runtime/storage/inspect/runs.js'
+import { readDescription, readDescriptionOfOpenSteps, readHistory } from '../../../app/runtime/storage/inspect/runs.js'
 import { type Content, html } from '../html.js'
 import { badge, dim, duration, link, PATHS, table, time } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
@@ -23,7 +23,7 @@ interface RunName {
 
 interface TreeNode extends RunName {
   readonly key: EntityKey
-  readonly graph: RunGraph
+  readonly description: RunDescription
   readonly children: TreeNode[]
 }
 
@@ -38,7 +38,8 @@ export async function runTree(
 ): Promise<Content> {
   const nodes = await loadFamilies(request, runs, withChildren)
   const roots = new Set<TreeNode>()
-  const parentOf = ({ app, graph }: TreeNode) => graph.parent && nodes.get(nameOf({ app, ...graph.parent }))
+  const parentOf = ({ app, description }: TreeNode) =>
+    description.parent && nodes.get(nameOf({ app, ...description.parent }))
   for (const node of nodes.values()) {
     parentOf(node)?.children.push(node)
     let root = node
@@ -59,7 +60,7 @@ export async function runTree(
 
 /** Groups siblings by workflow, in the order of their starts. The items of a map keep their order, since their starts race. */
 function inOrder(siblings: readonly TreeNode[]): TreeNode[] {
-  const byStart = siblings.toSorted((a, b) => a.graph.startedAt - b.graph.startedAt)
+  const byStart = siblings.toSorted((a, b) => a.description.startedAt - b.description.startedAt)
   const workflows = [...new Set(byStart.map(({ type }) => type))]
   return byStart.sort((a, b) => workflows.indexOf(a.type) - workflows.indexOf(b.type) || itemOf(a.id) - itemOf(b.id))
 }
@@ -102,7 +103,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
   const nodes = new Map<string, TreeNode>()
   const requested = new Set<string>()
   // Only a function's journal names its finished children.
-  const read = withChildren ? readGraph : readOpenGraph
+  const read = withChildren ? readDescription : readDescriptionOfOpenSteps
   const load = async (run: RunName): Promise<TreeNode[]> => {
     const { app, type, id } = run
     const workflow = workflows.find((each) => each.app === app && each.type === type)
@@ -110,7 +111,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
     requested.add(nameOf(run))
     const key: EntityKey = { shard: { app, type, number: shardNumber(id, workflow.shards) }, id }
     try {
-      return [{ app, type, id, key, graph: await read(request.db, key), children: [] }]
+      return [{ app, type, id, key, description: await read(request.db, key), children: [] }]
     } catch (error) {
       // Retention may have deleted the run since it was listed.
       if (error instanceof RejectedError) return []
@@ -127,41 +128,45 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
       next = (await Promise.all(loaded.map(relativesOf))).flat().slice(0, Math.max(0, RUNS_MAX - nodes.size))
     }
   }
-  const parentsOf = ({ app, graph }: TreeNode) => (graph.parent ? [{ app, ...graph.parent }] : [])
+  const parentsOf = ({ app, description }: TreeNode) => (description.parent ? [{ app, ...description.parent }] : [])
   await loadAll(runs, (node) => (withChildren ? childrenOf(request, node) : []))
   await loadAll([...nodes.values()].flatMap(parentsOf), parentsOf)
   return nodes
 }
 
-/** A graph names only the children that need attention. The completed ones are in the history. */
-async function childrenOf({ db }: ConsoleRequest, { app, key, graph }: TreeNode): Promise<RunName[]> {
-  const completed = graph.nodes.reduce((sum, { children }) => sum + (children?.completed ?? 0), 0)
+/** A description names only the children that need attention. The completed ones are in the history. */
+async function childrenOf({ db }: ConsoleRequest, { app, key, description }: TreeNode): Promise<RunName[]> {
+  const completed = description.steps.reduce((sum, { children }) => sum + (children?.completed ?? 0), 0)
   const history = completed > 0 && completed <= RUNS_MAX ? await readHistory(db, key) : []
-  return graph.nodes.flatMap(({ name, children }) => {
+  return description.steps.flatMap(({ name, children }) => {
     if (children === undefined) return []
     const { workflow, stuck = [], failed, open } = children
-    const started = history.flatMap(({ node, child }) => (node === name && child ? [child] : []))
+    const started = history.flatMap(({ step, child }) => (step === name && child ? [child] : []))
     const ids = [...new Set([...stuck, ...failed, ...open, ...started])]
     return ids.slice(0, CHILDREN_PER_STEP_MAX).map((id) => ({ app, type: workflow, id }))
   })
 }
 
-function row({ app, type, id, graph }: TreeNode, depth: number, parent: TreeNode | undefined): Content[] {
-  const name = link(PATHS.run, { app, type, id }, parent === undefined ? id : childLabel(graph, parent.graph))
+function row({ app, type, id, description }: TreeNode, depth: number, parent: TreeNode | undefined): Content[] {
+  const name = link(
+    PATHS.run,
+    { app, type, id },
+    parent === undefined ? id : childLabel(description, parent.description),
+  )
   return [
-    badge(graph.status),
+    badge(description.status),
     depth === 0 ? name : html`<span class="child" style="--depth: ${depth}" title="${id}">${name}</span>`,
     html`<span class="nowrap">${dim(`${app} / `)}${link(PATHS.runs, { app, type }, type)}</span>`,
-    time(graph.startedAt),
-    duration(runDurationMs(graph)),
-    problemsOf(graph)[0]?.text,
+    time(description.startedAt),
+    duration(runDurationMs(description)),
+    problemsOf(description)[0]?.text,
   ]
 }
 
 /** The id of a child is a hash. Its workflow and its position in a map or loop say more. */
-function childLabel({ workflow, id }: RunGraph, parent: RunGraph): string {
+function childLabel({ workflow, id }: RunDescription, parent: RunDescription): string {
   if (!id.startsWith(CHILD_ID_PREFIX)) return id
-  const isOneOfMany = parent.nodes.some(({ type, children }) => children?.workflow === workflow && type !== 'child')
+  const isOneOfMany = parent.steps.some(({ type, children }) => children?.workflow === workflow && type !== 'child')
   return isOneOfMany || itemOf(id) > 0 ? `${workflow} #${itemOf(id)}` : workflow
 }
 

@@ -1,15 +1,20 @@
 import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
-import { entityName } from '../../../app/model/entity/rows.js'
+import { type EntityKey, entityName } from '../../../app/model/entity/rows.js'
 import { formatLabels } from '../../../app/model/workflow/api/labels.js'
 import type { Run } from '../../../app/model/workflow/api/run-types.js'
-import type { GraphNode, RunGraph, TaskFailure } from '../../../app/model/workflow/api/types.js'
+import type {
+  HistoryEvent,
+  RunDescription,
+  StepDescription,
+  TaskFailure,
+} from '../../../app/model/workflow/api/types.js'
 import { toMermaid } from '../../../app/model/workflow/graphs/diagram.js'
 import { isFinished } from '../../../app/model/workflow/state/run.js'
-import { graphOf } from '../../../app/model/workflow/views/run-views.js'
+import { describeRun } from '../../../app/model/workflow/views/run-views.js'
 import { readEntityTypes, readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import { readRecentOutput } from '../../../app/runtime/storage/inspect/output.js'
-import { readGraph, readHistory, readWithRun } from '../../../app/runtime/storage/inspect/runs.js'
-import { readStepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
+import { readDescription, readHistory, readWithRun } from '../../../app/runtime/storage/inspect/runs.js'
+import { readStepPage, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { missingHostWarning } from '../commit-text.js'
@@ -77,7 +82,7 @@ const repairs: Readonly<Record<string, Repair>> = {
       .then(() => `Restarted from ${name || 'the beginning'}.`),
   async startOver(run, _name, _data, request) {
     // The page of an ended run does not refresh itself, so it may be showing an earlier run.
-    const { status } = await run.graph()
+    const { status } = await run.describe()
     if (!isFinished(status) || status === 'completed')
       throw new RejectedError('INVALID_STATE', `${run.id} has already been started again`)
     await run.restart({ force: request.optional('force') !== undefined })
@@ -88,130 +93,217 @@ const repairs: Readonly<Record<string, Repair>> = {
   delete: (run) => run.delete().then((existed) => (existed ? 'Run deleted.' : 'The run does not exist.')),
 }
 
-/** Shows one run: its graph and timeline, the actions that currently apply, its steps and its history. */
+/** What is read for the page of any run. */
+interface ShownRun {
+  readonly key: EntityKey
+  readonly params: Params
+  readonly description: RunDescription
+  readonly history: readonly HistoryEvent[]
+  /** The page shows the events before this position in `history`. */
+  readonly historyEnd: number
+  readonly output: Content
+  readonly parent: Content
+  readonly missingHost: Content
+  readonly isDeployed: boolean
+}
+
+/** The parts of the page that depend on the kind of workflow. */
+interface RunPageParts {
+  readonly steps: readonly StepDescription[]
+  readonly sections: Content
+  readonly historyRows: number
+  readonly note?: Content
+  readonly tool?: Content
+}
+
+/** Shows one run: its steps and timeline, the actions that currently apply, and its history. */
 export async function runPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('workflow')
   const { app, type } = key.shard
-  const params = { app, type, id: key.id }
-  const { run, graph, page } = await readWithRun(request.db, key, async (run) => {
-    const graph = graphOf(type, key.id, run)
-    const page = run.function && (await readStepPage(request.db, { key, run, graph }, request.number('steps')))
-    return { run, graph, page }
+  const { run, description, stepPage } = await readWithRun(request.db, key, async (run) => {
+    const description = describeRun(type, key.id, run)
+    const stepPage =
+      run.function && (await readStepPage(request.db, { key, run, description }, request.number('steps')))
+    return { run, description, stepPage }
   })
-  const [output, history, hosts, deployment] = await Promise.all([
+  const [output, history, hosts, deployment, parent] = await Promise.all([
     run.hasOutput && readRecentOutput(request.db, key),
     readHistory(request.db, key),
     readHosts(request.db, [app], Date.now()),
     readDeployment(request, app),
+    description.parent && parentLink(request, app, description.parent),
   ])
-  const isOpen = !isFinished(graph.status)
-  const absent = !startsOnDemand(deployment) && missingHostWarning(graph, hosts)
-  const buttons = graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)])
-  if (page && isOpen && !graph.endingAs) buttons.push(anySignalForm(params))
-  const actions = buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`)
-  const isStuck = graph.status === 'stuck'
-  const to = request.number('to') ?? history.length
-  const from = Math.max(0, to - (page ? FUNCTION_HISTORY_ROWS : HISTORY_ROWS))
-  const payload = (title: string, data: unknown) =>
-    section(title, html`<div class="card">${value(data) ?? dim('None')}</div>`)
-  const steps = page?.steps ?? graph.nodes
-  const outputs = output && outputSection(output)
-  const stepsSection = section('Steps', [page && stepPager(params, page), stepsTable(app, steps, history)])
-  const isExcerpt = page !== undefined && (page.from > 0 || page.to < page.total || graph.round! > 0)
-  const timelineSection =
-    steps.length > 0 && section('Timeline', timeline({ ...graph, nodes: steps }, history, { isExcerpt }))
-  const payloads = html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`
-  const signals = [unreadSignalsSection(graph), discardedSignalsSection(graph)]
-  // A function's graph is one long chain, which says no more than the list of its steps.
-  const details = page
-    ? [publishedSection(graph), actions, ...signals, outputs, payloads, stepsSection, timelineSection]
-    : [
-        isStuck && actions,
-        ...signals,
-        section('Graph', html`<div class="scroll graph">${raw(await toSvg(graph))}</div>`),
-        timelineSection,
-        outputs,
-        payloads,
-        !isStuck && actions,
-        stepsSection,
-      ]
-  const body = [
-    absent && note('bad', absent),
-    divergenceNote(graph),
-    problemsOf({ ...graph, nodes: graph.nodes.filter((node) => !hasDiverged(node)) })
-      .slice(0, PROBLEMS_SHOWN)
-      .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
-    stuckDescendantNote(app, graph),
-    graph.warnings?.map((warning) => note('warn', `Warning: ${warning}.`)),
-    graph.waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${graph.waitingFor}.`),
-    graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
-    page && waitsNote(graph),
-    facts({
-      Started: time(graph.startedAt),
-      Ended: !isOpen && time(graph.updatedAt),
-      Duration: duration(runDurationMs(graph)),
-      'Times out': isOpen && graph.deadline && time(graph.deadline),
-      Parent: graph.parent && (await parentLink(request, app, graph.parent)),
-      'Workflow version': graph.version,
-      'Continued as new': page && graph.round! > 0 && (graph.round === 1 ? 'once' : `${count(graph.round!)} times`),
-      Labels:
-        graph.labels &&
-        formatLabels(graph.labels).map((label, at) => [
-          at > 0 && ' · ',
-          link(PATHS.allRuns, { app, labels: label.replaceAll(',', ',,') }, label),
-        ]),
-      'Fairness key': graph.fairnessKey,
-      Priority: graph.priority,
-      Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [
-        at > 0 && ' · ',
-        link(PATHS.graph, { ...params, format }, format),
-      ]),
-    }),
-    details,
-    section('History', [
-      from > 0 && html`<p>${link(PATHS.run, { ...params, to: from }, 'Older history')}</p>`,
-      historyTable(app, steps, history.slice(from, to)),
-    ]),
+  const shown: ShownRun = {
+    key,
+    params: { app, type, id: key.id },
+    description,
+    history,
+    historyEnd: request.number('to') ?? history.length,
+    output: output && outputSection(output),
+    parent,
+    missingHost: !startsOnDemand(deployment) && missingHostWarning(description, hosts),
+    isDeployed: Boolean(deployment),
+  }
+  return stepPage === undefined ? graphRunPage(shown) : functionRunPage(shown, stepPage)
+}
+
+/** Draws no graph, because that of a function is one long chain, which says no more than the list of its steps. */
+function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
+  const { key, params, description, history } = shown
+  const { steps } = stepPage
+  const buttons = stepButtonsOf(shown)
+  if (!isFinished(description.status) && !description.endingAs) buttons.push(anySignalForm(params))
+  const isExcerpt = stepPage.from > 0 || stepPage.to < stepPage.total || description.round! > 0
+  const sections = [
+    publishedSection(description),
+    actionsSection(buttons),
+    unreadSignalsSection(description),
+    discardedSignalsSection(description),
+    shown.output,
+    payloadSections(description),
+    section('Steps', [stepPager(params, stepPage), stepsTable(key.shard.app, steps, history)]),
+    steps.length > 0 && section('Timeline', timeline({ ...description, steps }, history, { isExcerpt })),
   ]
+  return pageOf(shown, {
+    steps,
+    sections,
+    historyRows: FUNCTION_HISTORY_ROWS,
+    note: waitsNote(description),
+    tool: restartMenu(description, params, stepPage),
+  })
+}
+
+async function graphRunPage(shown: ShownRun): Promise<Page> {
+  const { key, description, history } = shown
+  const { steps } = description
+  const actions = actionsSection(stepButtonsOf(shown))
+  const isStuck = description.status === 'stuck'
+  const sections = [
+    isStuck && actions,
+    unreadSignalsSection(description),
+    discardedSignalsSection(description),
+    section('Graph', html`<div class="scroll graph">${raw(await toSvg(description))}</div>`),
+    steps.length > 0 && section('Timeline', timeline(description, history, { isExcerpt: false })),
+    shown.output,
+    payloadSections(description),
+    !isStuck && actions,
+    section('Steps', stepsTable(key.shard.app, steps, history)),
+  ]
+  return pageOf(shown, { steps, sections, historyRows: HISTORY_ROWS })
+}
+
+function pageOf(shown: ShownRun, parts: RunPageParts): Page {
+  const { key, params, description, history, historyEnd } = shown
+  const { app, type } = key.shard
+  const isOpen = !isFinished(description.status)
+  const historyStart = Math.max(0, historyEnd - parts.historyRows)
   return {
     title: entityName(key),
-    status: graph.status,
+    status: description.status,
     trail: [link(PATHS.allRuns, { app }, app), link(PATHS.runs, { app, type }, type)],
     tools: [
-      deployment && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
-      page && restartMenu(graph, params, page),
-      isOpen ? stopMenus(graph, params) : [startOverMenu(graph, params), deleteMenu(params)],
+      shown.isDeployed && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
+      parts.tool,
+      isOpen ? stopMenus(description, params) : [startOverMenu(description, params), deleteMenu(params)],
     ],
     isStatic: !isOpen,
-    body,
+    body: [
+      notesOf(shown),
+      parts.note,
+      factsOf(shown),
+      parts.sections,
+      section('History', [
+        historyStart > 0 && html`<p>${link(PATHS.run, { ...params, to: historyStart }, 'Older history')}</p>`,
+        historyTable(app, parts.steps, history.slice(historyStart, historyEnd)),
+      ]),
+    ],
   }
 }
 
-/** Explains why a run is stuck or has failed. */
-export function problemsOf({ workflow, nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
-  const subjectOf = (step: string) => (nodes[0]?.type === 'function' && step === nodes[0].name ? workflow : step)
-  const problems = nodes
-    .filter(
-      (node) =>
-        node.status === 'stuck' ||
-        (node.type === 'function' && node.status === 'retrying') ||
-        node.hasNoWorker ||
-        node.isOverdue ||
-        node.hasLateResult ||
-        hasStuckChild(node),
-    )
-    .map((node) => ({ text: withoutChildIds(`${subjectOf(node.name)}: ${node.error}`), failure: node.failure }))
-  if (error === undefined) return problems
-  const text = [error.step && subjectOf(error.step), error.name, error.message].filter(Boolean).join(': ')
-  return [...problems, { text, failure: nodes.find(({ name }) => name === error.step)?.failure }]
+function notesOf({ key, description, missingHost }: ShownRun): Content {
+  const { steps, warnings, waitingFor, endingAs } = description
+  return [
+    missingHost && note('bad', missingHost),
+    divergenceNote(description),
+    problemsOf({ ...description, steps: steps.filter((step) => !hasDiverged(step)) })
+      .slice(0, PROBLEMS_SHOWN)
+      .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
+    stuckDescendantNote(key.shard.app, description),
+    warnings?.map((warning) => note('warn', `Warning: ${warning}.`)),
+    waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${waitingFor}.`),
+    endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${endingAs}.`),
+  ]
 }
 
-function hasStuckChild({ children }: GraphNode): boolean {
+function factsOf({ key, params, description, parent }: ShownRun): Content {
+  const { status, deadline, round = 0, labels } = description
+  const isOpen = !isFinished(status)
+  return facts({
+    Started: time(description.startedAt),
+    Ended: !isOpen && time(description.updatedAt),
+    Duration: duration(runDurationMs(description)),
+    'Times out': isOpen && deadline && time(deadline),
+    Parent: parent,
+    'Workflow version': description.version,
+    'Continued as new': round > 0 && (round === 1 ? 'once' : `${count(round)} times`),
+    Labels:
+      labels &&
+      formatLabels(labels).map((label, at) => [
+        at > 0 && ' · ',
+        link(PATHS.allRuns, { app: key.shard.app, labels: label.replaceAll(',', ',,') }, label),
+      ]),
+    'Fairness key': description.fairnessKey,
+    Priority: description.priority,
+    Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [
+      at > 0 && ' · ',
+      link(PATHS.graph, { ...params, format }, format),
+    ]),
+  })
+}
+
+function stepButtonsOf({ description, params }: ShownRun): Html[] {
+  return description.steps.flatMap((step) => [...buttonsOf(description, step, params)])
+}
+
+function actionsSection(buttons: readonly Html[]): Content {
+  return buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`)
+}
+
+function payloadSections({ input, result }: RunDescription): Content {
+  const payload = (title: string, data: unknown) =>
+    section(title, html`<div class="card">${value(data) ?? dim('None')}</div>`)
+  return html`<div class="columns" id="payloads">${payload('Input', input)}${payload('Result', result)}</div>`
+}
+
+/** Explains why a run is stuck or has failed. */
+export function problemsOf({
+  workflow,
+  steps,
+  error,
+}: RunDescription): { text: string; failure: TaskFailure | undefined }[] {
+  const subjectOf = (step: string) => (steps[0]?.type === 'function' && step === steps[0].name ? workflow : step)
+  const problems = steps
+    .filter(
+      (step) =>
+        step.status === 'stuck' ||
+        (step.type === 'function' && step.status === 'retrying') ||
+        step.hasNoWorker ||
+        step.isOverdue ||
+        step.hasLateResult ||
+        hasStuckChild(step),
+    )
+    .map((step) => ({ text: withoutChildIds(`${subjectOf(step.name)}: ${step.error}`), failure: step.failure }))
+  if (error === undefined) return problems
+  const text = [error.step && subjectOf(error.step), error.name, error.message].filter(Boolean).join(': ')
+  return [...problems, { text, failure: steps.find(({ name }) => name === error.step)?.failure }]
+}
+
+function hasStuckChild({ children }: StepDescription): boolean {
   return (children?.stuck?.length ?? 0) > 0
 }
 
 /** Links to the descendant whose own step is the cause, where that step can be completed or overridden. */
-function stuckDescendantNote(app: string, { workflow, id, stuckOn }: RunGraph): Content {
+function stuckDescendantNote(app: string, { workflow, id, stuckOn }: RunDescription): Content {
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id)) return null
   const descendant = link(PATHS.run, { app, type: stuckOn.workflow, id: stuckOn.id }, `a run of ${stuckOn.workflow}`)
   return note('warn', ['The cause is in a descendant, ', descendant, '. Retrying from here retries that run too.'])
@@ -227,7 +319,7 @@ async function parentLink(
   return link(category === 'workflow' ? PATHS.run : PATHS.entity, { app, type, id }, `${type}/${id}`)
 }
 
-function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
+function startOverMenu({ status, parent }: RunDescription, params: Params): Content {
   if (status === 'completed' || parent !== undefined) return null
   return html`<details class="menu" name="ended" id="start-over"><summary class="button">Restart…</summary>
 <div class="card">Starts a new run with the same ID and input. It replaces this run, with its history and output.
@@ -242,7 +334,7 @@ function deleteMenu(params: Params): Content {
 <div class="card">Deletes the run with its history, output and child runs.${form}</div></details>`
 }
 
-function stopMenus({ endingAs }: RunGraph, params: Params): Content {
+function stopMenus({ endingAs }: RunDescription, params: Params): Content {
   const menu = (label: string, effect: string) => {
     const name = label.toLowerCase()
     const form = action(urlOf(PATHS.run, { ...params, action: name }), `${label} run`, { isIrreversible: true })
@@ -255,50 +347,50 @@ function stopMenus({ endingAs }: RunGraph, params: Params): Content {
   ]
 }
 
-function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator<Html> {
-  const { name, type, status } = node
+function* buttonsOf(description: RunDescription, step: StepDescription, params: Params): Generator<Html> {
+  const { name, type, status } = step
   const button = (actionName: string, label: string, data?: string) =>
     action(
       urlOf(PATHS.run, { ...params, action: actionName, name }),
       label,
-      data === undefined ? {} : { data: `${data} of ${name}`, initial: node.value },
+      data === undefined ? {} : { data: `${data} of ${name}`, initial: step.value },
     )
-  const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'stuck'
-  const dependents = graph.nodes.filter((each) => each.inputs.some(({ from }) => from === name))
+  const hasFailed = (each: StepDescription) => each.status === 'retrying' || each.status === 'stuck'
+  const dependents = description.steps.filter((each) => each.inputs.some(({ from }) => from === name))
   const failed = dependents.filter(hasFailed).map((each) => each.name)
   if (
     type === 'restartInput' &&
-    (graph.status === 'completed' || !(isFinished(graph.status) || graph.endingAs)) &&
+    (description.status === 'completed' || !(isFinished(description.status) || description.endingAs)) &&
     (failed.length > 0 || dependents[0]!.status === 'completed')
   ) {
     yield button('restart', `Restart from ${dependents[0]!.name}`, 'Data')
   }
-  if (isFinished(graph.status)) return
+  if (isFinished(description.status)) return
   if (type === 'function') {
-    if (hasFailed(node)) yield button('retry', 'Retry the function')
+    if (hasFailed(step)) yield button('retry', 'Retry the function')
     return
   }
-  const isOfFunction = graph.round !== undefined
-  if ((type === 'signal' || type === 'handler') && status === 'pending' && !node.isScheduled)
-    yield isOfFunction ? listenerForm(params, graph, node) : button('signal', `Send signal ${name}`, 'Data')
-  if (node.retryWarning !== undefined) {
+  const isOfFunction = description.round !== undefined
+  if ((type === 'signal' || type === 'handler') && status === 'pending' && !step.isScheduled)
+    yield isOfFunction ? listenerForm(params, description, step) : button('signal', `Send signal ${name}`, 'Data')
+  if (step.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
-    yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${node.retryWarning}` })
-  } else if (hasFailed(node) || node.isOverdue || hasStuckChild(node)) yield button('retry', `Retry ${name}`)
-  if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
+    yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${step.retryWarning}` })
+  } else if (hasFailed(step) || step.isOverdue || hasStuckChild(step)) yield button('retry', `Retry ${name}`)
+  if (hasFailed(step) || step.isOverdue || step.hasNoWorker)
     yield button('complete', `Complete ${name} manually`, 'Result')
-  if (!isOfFunction && type !== 'restartInput' && 'value' in node && failed.length > 0) {
+  if (!isOfFunction && type !== 'restartInput' && 'value' in step && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }
 }
 
 /** Exports a run's graph as JSON, Mermaid or SVG. */
 export async function graphFile(request: ConsoleRequest): Promise<{ type: string; text: string }> {
-  const graph = await readGraph(request.db, await request.entityKey('workflow'))
+  const description = await readDescription(request.db, await request.entityKey('workflow'))
   const format = request.text('format')
-  if (format === 'SVG') return { type: 'image/svg+xml', text: await toSvg(graph) }
-  if (format === 'Mermaid') return { type: 'text/plain', text: toMermaid(graph) }
-  if (format === 'JSON') return { type: 'application/json', text: JSON.stringify(valueToJson(graph), null, 2) }
+  if (format === 'SVG') return { type: 'image/svg+xml', text: await toSvg(description) }
+  if (format === 'Mermaid') return { type: 'text/plain', text: toMermaid(description) }
+  if (format === 'JSON') return { type: 'application/json', text: JSON.stringify(valueToJson(description), null, 2) }
   throw invalidArgument('format', format, 'JSON, Mermaid or SVG')
 }
 

@@ -1,6 +1,6 @@
 import { definitionsIn, type EntityDefinition, listedDefinitions } from '../../../app/model/entity/definition.js'
 import { keys } from '../../../app/model/entity/rows.js'
-import { check } from '../../../app/runtime/diagnostics/check.js'
+import { checkApp } from '../../../app/runtime/diagnostics/check.js'
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { type Logger, silentLogger } from '../../../common/base/ports.js'
@@ -110,7 +110,7 @@ export class SimHosts {
     for (const [app, kinds] of apps) {
       // The test may have deleted the app.
       if ((await db.getEntry(keys.apps(app))) === undefined) continue
-      const { problems } = await check(db, app, { modules: [...kinds.values()] })
+      const { problems } = await checkApp(db, app, { modules: [...kinds.values()] })
       for (const problem of problems) this.cluster.report(`in the app ${app}, ${problem}`)
     }
   }

@@ -8,7 +8,7 @@ import { boundToVirtualTime } from './timer-guard.js'
  */
 export interface VirtualClock {
   /** Milliseconds since the Unix epoch, as the client's process sees it. */
-  now(): number
+  nowMs(): number
   /** Resolves after `delay` of virtual time. */
   sleep(delay: Duration): Promise<void>
   /**
@@ -21,7 +21,7 @@ export interface VirtualClock {
 /** Wraps a simulated process's clock for users. `onError` receives errors thrown by timer callbacks. */
 export function virtualClockOf({ wallMs, setTimer }: Clock, onError: (error: unknown) => void): VirtualClock {
   return {
-    now: wallMs,
+    nowMs: wallMs,
     setTimer: (delay, action) => {
       const ms = signedDurationMs('delay', delay)
       expectArgument('action', action, 'a function')

@@ -84,7 +84,7 @@ it.each(['eve', null])("a check of who pays does not let %s redirect Ann's order
 describe("Eve, who starts a cart under Ann's name,", () => {
   const PARTS = { operations: ['start'], signals: ['add'], published: ['items'], authorize: 'everybody' } as const
   const addFromServer = (id: string, options: { owner: string | null }) =>
-    app.start(cart, undefined, { id, signal: { name: 'add', data: 'lamp' }, ...options })
+    app.start(cart, undefined, { id, withSignal: { name: 'add', data: 'lamp' }, ...options })
 
   it.each([
     ["the guide's app", 'ann', cartConfig.expose![0]!],

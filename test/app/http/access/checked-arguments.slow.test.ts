@@ -92,7 +92,7 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
 
 it('does not share the value of a watcher that may pass the field', async () => {
   const payment = { cents: 2, bonus: 1_000 }
-  const updates = sites.bonus.host.entity('wallet', 'a').watch({ view: ['quote', payment] })
+  const updates = sites.bonus.host.entity('wallet', 'a').watch(['quote', payment])
   const first = await updates[Symbol.asyncIterator]().next()
   expect(first.value).toMatchObject({ value: payment })
   expect(await CALLS['a watch']!(sites.bonus.url, payment)).toBe('VERSION_CHANGED')

@@ -84,7 +84,7 @@ const PLACES: Record<string, (shop: Shop, input: object, later: z.ZodType) => Pr
     await shop.deploy(payoutOf(later))
     await shop.run.signal('go')
     const isRefused = async () => JSON.stringify(await shop.run.history()).includes('access rule')
-    const hasSuccessor = async () => Object((await shop.run.graph()).input).cents !== 0
+    const hasSuccessor = async () => Object((await shop.run.describe()).input).cents !== 0
     await expect.poll(async () => (await isRefused()) || hasSuccessor(), POLL).toBe(true)
     return isRefused()
   },

@@ -59,7 +59,9 @@ describe('a scoped id', () => {
     [null, SIGNAL],
   ])('cannot be taken first by %s with the signal %j', (caller, signal) =>
     withExposed([anyId], async (connect, { fixture: { app } }) => {
-      const code = await codeOf(connect(caller).start('order', 'a client', { id: 'ann/cart:sale~1', signal }))
+      const code = await codeOf(
+        connect(caller).start('order', 'a client', { id: 'ann/cart:sale~1', withSignal: signal }),
+      )
       const id = await app.entity(Cart, 'ann').checkOut('sale')
 
       expect([code, id]).toEqual(['PERMISSION_DENIED', 'ann/cart:sale~1'])

@@ -75,7 +75,7 @@ const EXPOSED: Exposure[] = [
   }),
   exposeList(Room, 'bySize', { schemas: [Amount], prefix: (_, size) => [size], authorize }),
   expose(trip, {
-    operations: ['start', 'result', 'output', 'graph', 'history', 'journal', 'cancel', 'terminate', 'retry'],
+    operations: ['start', 'result', 'output', 'describe', 'history', 'journal', 'cancel', 'terminate', 'retry'],
     signals: ['tip'],
     updates: ['extend', 'ping'],
     published: ['stage'],

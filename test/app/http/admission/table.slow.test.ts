@@ -300,7 +300,7 @@ describe('the limit cpuMsPerSecond', () => {
     const { address, eve } = newOffice()
     await TRANSPORTS['an event stream'](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '[1]' })
     const sheet = app.entity(Sheet, eve)
-    const updates = sheet.watch({ view: ['row', 1] })[Symbol.asyncIterator]()
+    const updates = sheet.watch(['row', 1])[Symbol.asyncIterator]()
     await updates.next()
     await attempt('a GET', visitor(eve, address), 'slow')
     await sheet.edit()

@@ -87,7 +87,7 @@ it("anonymous visitors cannot take the feeds of the app's own code", () =>
   withPage({ entityFeedsMax: 10 }, async (world) => {
     watch(world, null, copies(10))
     await world.sleep(500)
-    const updates = world.fixture.app.entity(Page, 'a').watch({ view: ['copy', 0] })
+    const updates = world.fixture.app.entity(Page, 'a').watch(['copy', 0])
     expect(await take(1, updates)).toMatchObject([{ value: '' }])
   }))
 

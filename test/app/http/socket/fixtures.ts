@@ -126,7 +126,7 @@ export class SocketWorld {
     const { clock } = fixture.cluster
     this.fixture = fixture
     this.#options = options
-    this.#clock = { monotonicMs: () => clock.now(), setTimer: (ms, action) => clock.setTimer(ms, action) }
+    this.#clock = { monotonicMs: () => clock.nowMs(), setTimer: (ms, action) => clock.setTimer(ms, action) }
   }
 
   /** The socket that was opened last. */

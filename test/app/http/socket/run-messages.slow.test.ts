@@ -27,7 +27,7 @@ it('a start that is sent again does not replace the run that it has started', ()
     const run = world.fixture.app.getRun('tab', 'a')
     world.socket.down.isStalled = true
     await Promise.all([client.start('tab', 100, { id: 'a' }), run.query('total').then(() => run.terminate())])
-    expect([world.sockets.length, (await run.graph()).status]).toEqual([2, 'terminated'])
+    expect([world.sockets.length, (await run.describe()).status]).toEqual([2, 'terminated'])
   }))
 
 it('a cancel that is sent again does not reach the next run of its id', () =>
@@ -62,7 +62,7 @@ describe('the watch of a published value', () => {
       client.getRun('tab', 'a').watch('total', (total) => seen.push(total), { onError: ({ code }) => seen.push(code) })
       await world.sleep(6_000)
       for (const opening of [1, 2]) {
-        await client.start('tab', opening, { id: 'a', signal: { name: 'close', data: true } })
+        await client.start('tab', opening, { id: 'a', withSignal: { name: 'close', data: true } })
         await world.sleep(1_000)
       }
       expect(seen).toEqual(['NOT_FOUND', 1, 2])

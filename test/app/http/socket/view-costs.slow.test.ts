@@ -57,7 +57,7 @@ describe('a durable view', () => {
     return scenario({ modules: [Chat] }, async ({ app, cluster }) => {
       const chat = app.entity(Chat, '10')
       const requests = vi.spyOn(RequestTracker.prototype, 'query')
-      const watches = upTo(2_000).map((user) => take(2, chat.as(`user${user}`).watch({ view: ['rows'] })))
+      const watches = upTo(2_000).map((user) => take(2, chat.as(`user${user}`).watch('rows')))
       await cluster.clock.sleep(500)
       await chat.post()
       const lengths = (await Promise.all(watches)).map(([, second]) => second!.value.length)
@@ -108,8 +108,7 @@ describe('a durable view', () => {
   it("with arguments counts toward the host's memory, and cannot lock out one without", () => {
     const Chat = chatWith()
     return scenario({ modules: [Chat], limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
-      const watch = (...args: number[]) =>
-        errorOf(take(1, app.entity('chat', '10').watch({ view: ['padded', ...args] })))
+      const watch = (...args: number[]) => errorOf(take(1, app.entity('chat', '10').watch(['padded', ...args])))
       await Promise.all([watch(1), watch(2)])
       await cluster.clock.sleep(2_500)
       expect(await watch(3)).toMatch(/^OVERLOADED/)
@@ -121,7 +120,7 @@ describe('a durable view', () => {
     const Chat = chatWith()
     return scenario({ modules: [Chat], limits: { rowBytesMax: 10_000 } }, async ({ app, cluster }) => {
       const chat = app.entity(Chat, '10')
-      const error = errorOf(take(6, chat.watch({ view: ['padded'] })))
+      const error = errorOf(take(6, chat.watch('padded')))
       await cluster.clock.sleep(500)
       for (const _ of upTo(5)) await chat.post()
       expect(await error).toMatch(/^TOO_LARGE/)

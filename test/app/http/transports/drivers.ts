@@ -21,7 +21,7 @@ export interface Driver {
 export function sdkDriver(app: App, id: string): Driver {
   const run = app.getRun('tab', id)
   return {
-    start: (input, signal) => app.start('tab', input, { id, signal, owner: 'ann', reuseId: 'ifEnded' }),
+    start: (input, signal) => app.start('tab', input, { id, withSignal: signal, owner: 'ann', reuseId: 'ifEnded' }),
     signal: (name, data, question) => run.signal(name, data, { question }),
     update: (name, data) => run.update(name, data),
     query: (name) => run.query(name),
@@ -61,7 +61,7 @@ export function socketDriver(url: string, id: string, caller = 'ann'): Driver {
   const run = client.getRun('tab', id)
   const fail = (error: ClientError) => Promise.reject(new Error(JSON.stringify({ ...error, message: error.message })))
   return {
-    start: (input, signal) => client.start('tab', input, { id, signal }).catch(fail),
+    start: (input, signal) => client.start('tab', input, { id, withSignal: signal }).catch(fail),
     signal: (name, data, question) => run.signal(name, data, { question }).catch(fail),
     update: (name, data) => run.update(name, data).catch(fail),
     query: (name) => run.query(name).catch(fail),

@@ -16,7 +16,7 @@ const report = workflow('report', { shards: 1 }, (ctx, id: string) => ctx.child(
 const drafts = workflow('drafts', { shards: 1 }, async (ctx, id: string) => {
   for (const text of ['first', 'second']) await ctx.child(render, text, { id, reuseId: 'ifEnded' })
 })
-const OPERATIONS = ['result', 'output', 'graph', 'history', 'journal', 'cancel', 'terminate', 'retry'] as const
+const OPERATIONS = ['result', 'output', 'describe', 'history', 'journal', 'cancel', 'terminate', 'retry'] as const
 
 let cluster: LocalCluster
 let app: RunningApp

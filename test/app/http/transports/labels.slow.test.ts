@@ -83,7 +83,7 @@ describe.each<[string, (visitor: Visitor, id: string) => Promise<{ code: string 
   it("gets the server's labels, whatever the client sends", async () => {
     const id = crypto.randomUUID()
     await start(new Visitor(app.url!), id)
-    expect((await app.getRun(payment, id).graph()).labels).toEqual({ tenant: 'evil' })
+    expect((await app.getRun(payment, id).describe()).labels).toEqual({ tenant: 'evil' })
   })
 
   it.each<unknown>([undefined, { tenant: undefined }])('fails if the hook returns %o', async (labels) => {
@@ -93,6 +93,6 @@ describe.each<[string, (visitor: Visitor, id: string) => Promise<{ code: string 
     })
     onTestFinished(() => gateway.close())
     expect(await start(new Visitor(gateway.url!), 'unlabelled')).toMatchObject({ code: 'UNAVAILABLE' })
-    expect(await errorOf(app.getRun(payment, 'unlabelled').graph())).toContain('NOT_FOUND')
+    expect(await errorOf(app.getRun(payment, 'unlabelled').describe())).toContain('NOT_FOUND')
   })
 })

@@ -104,7 +104,7 @@ describe.each(Object.entries(TRANSPORTS))('%s', (transport, driverOf) => {
   it('starts no run if its signal is invalid', async () => {
     const id = crypto.randomUUID()
     await expect(driverOf(id).start(1, { name: 'tip', data: 'many' })).rejects.toThrow('expected number')
-    await expect(app.getRun(tab, id).graph()).rejects.toThrow('NOT_FOUND')
+    await expect(app.getRun(tab, id).describe()).rejects.toThrow('NOT_FOUND')
   })
 
   it('reuses the id of a run only once that has ended', async () => {
@@ -229,7 +229,7 @@ describe('an HTTP client', () => {
     const start = () => request('keyed', { ...post(1, KEY), method: 'PUT' })
     await start()
     await app.getRun(tab, 'keyed').terminate()
-    expect([(await start()).status, (await app.getRun(tab, 'keyed').graph()).status]).toEqual([202, 'terminated'])
+    expect([(await start()).status, (await app.getRun(tab, 'keyed').describe()).status]).toEqual([202, 'terminated'])
   })
 
   it('is told to stop reconnecting once the run has ended', async () => {

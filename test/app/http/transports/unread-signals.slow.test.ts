@@ -73,7 +73,7 @@ it.each<[string, (id: string) => Driver]>([
   const id = await endWithUnreadTips(driverOf)
   expect(await httpDriver(app.url!, id).query('total')).toBe(105)
   await expect(httpDriver(app.url!, id, 'bob').query('total')).rejects.toThrow(/PERMISSION_DENIED|NOT_FOUND/)
-  expect((await app.getRun(tab, id).graph()).discardedSignals).toMatchObject({ total: 1, last: [{ value: 7 }] })
+  expect((await app.getRun(tab, id).describe()).discardedSignals).toMatchObject({ total: 1, last: [{ value: 7 }] })
 })
 
 describe('a signal that an earlier run has left unread is shown by', () => {

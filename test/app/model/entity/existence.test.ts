@@ -50,12 +50,8 @@ describe('the option createdBy', () => {
 
   it('makes a watcher expect a missing value, but only if it lists commands', () => {
     async function firstValues(app: App) {
-      for await (const title of app
-        .entity(Article, 'a')
-        .as('ann')
-        .watch({ view: ['title'] }))
-        for await (const count of app.entity(Counter, 'a').watch({ view: ['count'] }))
-          return [title.value, count.value] as const
+      for await (const title of app.entity(Article, 'a').as('ann').watch('title'))
+        for await (const count of app.entity(Counter, 'a').watch('count')) return [title.value, count.value] as const
       throw new Error('the app is closed')
     }
     expectTypeOf(firstValues).returns.resolves.toEqualTypeOf<readonly [string | undefined, number]>()

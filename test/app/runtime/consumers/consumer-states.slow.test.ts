@@ -168,7 +168,7 @@ describe('a consumer withState', () => {
 })
 
 it.each<[string, (app: App) => Promise<unknown>]>([
-  ['watching events from 0', (app) => take(1, app.entity(Short, 'a').watch({ mode: 'events', from: 0 }))],
+  ['watching events from 0', (app) => take(1, app.entity(Short, 'a').watchEvents({ from: 0 }))],
   ['reading a past state', (app) => app.entity(Short, 'a').stateAt(1)],
   ['a rebuild', (app) => app.rebuildEntity(Short, 'a')],
 ])('%s reports that history is gone', (_, read) =>

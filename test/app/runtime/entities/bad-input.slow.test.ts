@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, entity } from '../../../../src/app/index.js'
+import { checkApp, entity } from '../../../../src/app/index.js'
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { fingerprintOf } from '../../../../src/app/runtime/owner/quarantine.js'
@@ -77,7 +77,7 @@ describe('an entity is suspended', () => {
       expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED/)
       await cluster.clock.sleep(7_500)
       expect(await list.add(2)).toBe(2)
-      expect((await check(cluster.db, 'test')).warnings).toEqual([])
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([])
     }))
 
   it('visibly, and messages to it wait', () =>
@@ -85,10 +85,14 @@ describe('an entity is suspended', () => {
       await app.entity(List, 'a').add(0)
       await suspend(cluster, List, 'a')
       await hosts[0]!.restart()
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: suspended: .*loop/)])
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([
+        expect.stringMatching(/list\/a: suspended: .*loop/),
+      ])
       await app.entity(List, 'b').tell('a', 'add', [1])
       await cluster.clock.sleep(22_000)
-      expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
+      expect((await checkApp(cluster.db, 'test')).warnings.join()).toMatch(
+        /add to list\/a of commit 1 is not delivered/,
+      )
     }))
 
   it('as long as its migration fails', () =>
@@ -205,7 +209,7 @@ describe('a host', () => {
       await cluster.clock.sleep(4_900)
       expect(await list.query('items')).toEqual([])
       await cluster.clock.sleep(200)
-      expect(await list.query('items')).toEqual([expect.closeTo(cluster.clock.now(), -3)])
+      expect(await list.query('items')).toEqual([expect.closeTo(cluster.clock.nowMs(), -3)])
       expect(hosts[0]!.logs).toEqual([expect.stringMatching(/clock of this machine is 3600 s (ahead of|behind)/)])
     }),
   )

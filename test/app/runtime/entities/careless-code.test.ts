@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, entity, RejectedError } from '../../../../src/app/index.js'
+import { checkApp, entity, RejectedError } from '../../../../src/app/index.js'
 import { errorOf, List, scenario, take, upTo } from './fixtures.js'
 
 const EMPTY = { items: [] as string[] }
@@ -54,7 +54,9 @@ describe('an entity keeps working', () => {
       const attempts = hosts[0]!.logs.filter((line) => line.includes('the timer add:')).length
       expect(attempts).toBeGreaterThan(5)
       expect(attempts).toBeLessThan(10)
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/cart\/a: .*add:.* overdue/)])
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([
+        expect.stringMatching(/cart\/a: .*add:.* overdue/),
+      ])
     }))
 
   it('if onRejected keeps failing, whose message is dead-lettered', () =>
@@ -62,7 +64,7 @@ describe('an entity keeps working', () => {
       const cart = app.entity(Cart, 'a')
       await Promise.all([cart.offer(null), cart.offer('pen'), cluster.clock.sleep(3_000)])
       expect(await cart.query('items')).toEqual(['pen'])
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/refuse.* dead-lettered/)])
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/refuse.* dead-lettered/)])
     }))
 })
 
@@ -114,7 +116,7 @@ describe('before and after a restart', () => {
       await Promise.all([list.add(value), list.tell('a', 'add', [value]), cluster.clock.sleep(500)])
       expect(await list.query('items')).toStrictEqual([value, value])
       await hosts[0]!.restart()
-      expect((await take(1, list.watch({ view: ['items'] })))[0]!.value).toStrictEqual([value, value])
+      expect((await take(1, list.watch('items')))[0]!.value).toStrictEqual([value, value])
       await cluster.db.put('key', value)
       expect(await cluster.db.get('key')).toStrictEqual(value)
     }))

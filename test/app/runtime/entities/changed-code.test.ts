@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Context, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
+import { type EntityContext, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, type Fixture, scenario, take, upTo } from './fixtures.js'
@@ -21,7 +21,7 @@ const fail = (): never => {
 /** Defines a game in which a coin is worth one point, unless `model` says otherwise. */
 function game(model: Model = {}, onCall = () => {}) {
   const events = model.events ?? worth(1)
-  const collect = (ctx: Context<State, Events>, data?: string) => {
+  const collect = (ctx: EntityContext<State, Events>, data?: string) => {
     onCall()
     ctx.emit(Object.keys(events)[0]!, data as never)
     return ctx.state.score
@@ -76,7 +76,7 @@ describe('acknowledged state', () => {
         await hosts[0]![stop]()
         await hosts[0]!.restart({ modules: [next] })
         expect(await player.query('score')).toBe(10)
-        expect(await take(1, player.watch({ view: ['score'] }))).toEqual([{ revision: 10, value: 10 }])
+        expect(await take(1, player.watch('score'))).toEqual([{ revision: 10, value: 10 }])
         expect(await player.stateAt(4)).toEqual({ revision: 4, state: { score: 4 } })
       }),
     )
@@ -180,7 +180,7 @@ describe('a canary with a higher version that has acknowledged nothing', () => {
     ['it rejected a command', canary(reject), collect],
     ['it rejected enough for a snapshot', canary(reject), (...of) => Promise.all(upTo(99).map(() => collect(...of)))],
     ['it answered queries', canary(fail), (player) => Promise.all([player.query('score'), player.stateAt()])],
-    ['it served a watcher', canary(fail), (player) => take(1, player.watch({ view: ['score'] }))],
+    ['it served a watcher', canary(fail), (player) => take(1, player.watch('score'))],
     ['its timer threw', canary(fail), wait],
     ['it trimmed the log', canary(fail, { retention: '1s' }), wait],
     ['it set the expiry timer', canary(fail, { expireAfter: '30d' }), wait],
@@ -203,7 +203,7 @@ describe('rebuildEntity', () => {
   it('applies all events with the current reducers, durably, and tells watchers', () =>
     afterTenCoins(async ({ app, cluster, player, deploy }) => {
       await deploy(FivePoints)
-      const updates = take(2, player.watch({ view: ['score'] }))
+      const updates = take(2, player.watch('score'))
       await cluster.clock.sleep('1s')
       expect(await app.rebuildEntity(Game, 'ann')).toEqual({ revision: 11, state: { score: 50 } })
       expect((await updates).map(({ value }) => value)).toEqual([10, 50])

@@ -23,7 +23,7 @@ describe('a watcher of a view, across a deploy', () => {
       await counter.add()
       const seen: string[] = []
       const read = async () => {
-        for await (const update of counter.watch({ view: ['text'], ...options })) {
+        for await (const update of counter.watch('text', options)) {
           seen.push(`${update.revision}: ${update.value}`)
           if (update.revision === 2) return
         }

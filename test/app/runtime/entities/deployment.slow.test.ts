@@ -100,7 +100,7 @@ it('time advances and timers fire after all clocks were a day ahead and the node
     const corrections = cluster.nodes.map((target) => cluster.inject({ kind: 'clock skew', target, offset: '1d' })!)
     await cluster.clock.sleep('20s')
     for (const correct of corrections) correct()
-    expect(app.nowMs() - cluster.clock.now()).toBeGreaterThan(86_000_000)
+    expect(app.nowMs() - cluster.clock.nowMs()).toBeGreaterThan(86_000_000)
     for (const restarted of [cluster.nodes.map((node) => [node]), [cluster.nodes]]) {
       for (const nodes of restarted) {
         for (const node of nodes) cluster.crash(node)

@@ -218,7 +218,7 @@ describe('a watcher', () => {
       const earlier = cell.set('2')
       const revisions: number[] = []
       const read = async () => {
-        for await (const { revision } of cell.watch({ mode: 'events' })) revisions.push(revision)
+        for await (const { revision } of cell.watchEvents()) revisions.push(revision)
       }
       void read()
       await cluster.clock.sleep(1)
@@ -230,7 +230,7 @@ describe('a watcher', () => {
   it("that lags skips to the current value if its host's feeds exceed their memory budget", () =>
     scenario({ modules: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
       const cell = app.entity(Cell, 'a')
-      const values = cell.watch({ view: ['value'] })[Symbol.asyncIterator]()
+      const values = cell.watch('value')[Symbol.asyncIterator]()
       await values.next()
       for (const n of upTo(8)) await cell.set(`${n}`.repeat(10_000))
       await cluster.clock.sleep(2_500)

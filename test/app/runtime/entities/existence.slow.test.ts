@@ -122,7 +122,7 @@ const PATHS: Record<string, (fixture: Fixture) => Promise<unknown>> = {
   'a query for one caller': ({ app }) => errorOf(articleOf(app).as('ann').query('own')),
   stateAt: ({ app }) => errorOf(articleOf(app).stateAt()),
   async 'a watch'({ app }) {
-    const [update] = await take(1, articleOf(app).watch({ view: ['title'] }))
+    const [update] = await take(1, articleOf(app).watch('title'))
     return update?.notFound ? 'NOT_FOUND' : update
   },
   async 'a message from an entity with onRejected'({ app, cluster }) {
@@ -252,7 +252,7 @@ describe('a watch', () => {
   ] as const)('of the view %s sees its entity come and go', (view, published, reserved) =>
     withArticles(async ({ app, cluster }) => {
       const article = articleOf(app)
-      const updates = take(5, article.watch({ view: [view] }))
+      const updates = take(5, article.watch(view))
       await cluster.clock.sleep('1s')
       await errorOf(article.like())
       await article.publish('Tea')
@@ -266,7 +266,7 @@ describe('a watch', () => {
 
   it('that waits for its entity outlasts a host, without repeating itself', () =>
     withArticles(async ({ app, cluster, hosts: [host] }) => {
-      const updates = take(2, articleOf(app).watch({ view: ['title'] }))
+      const updates = take(2, articleOf(app).watch('title'))
       await cluster.clock.sleep('1s')
       await host!.crash()
       await host!.restart()
@@ -281,13 +281,13 @@ describe('a watch', () => {
   it("ends at the view's own NOT_FOUND", () =>
     withArticles(async ({ app }) => {
       await articleOf(app).publish('Tea')
-      expect(await errorOf(take(1, articleOf(app).watch({ view: ['comment'] })))).toMatch('no such comment')
+      expect(await errorOf(take(1, articleOf(app).watch('comment')))).toMatch('no such comment')
     }))
 
   it('of events sees its entity come and go', () =>
     withArticles(async (fixture) => {
       const article = articleOf(fixture.app)
-      const updates = take(2, article.watch({ mode: 'events', from: 0 }))
+      const updates = take(2, article.watchEvents({ from: 0 }))
       await errorOf(article.like())
       await publishAndDelete(fixture)
       expect(await updates).toEqual([

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, entity } from '../../../../src/app/index.js'
+import { checkApp, entity } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
@@ -26,11 +26,11 @@ describe('calls run exactly once and in order', () => {
       await Promise.all(ids.map((id) => app.entity(List, id).clear()))
       const calls = ids.map((id) => Promise.all(upTo(5).map((n) => app.entity(List, id).add(n))))
       await cluster.clock.sleep(1)
-      const beganMs = cluster.clock.now()
+      const beganMs = cluster.clock.nowMs()
       fault(hosts[0]!)
       expect(await Promise.all(calls)).toEqual(ids.map(() => upTo(5)))
       expect(await Promise.all(ids.map((id) => app.entity(List, id).add(6)))).toEqual(ids.map(() => 6))
-      expect(cluster.clock.now() - beganMs).toBeLessThan(limitMs)
+      expect(cluster.clock.nowMs() - beganMs).toBeLessThan(limitMs)
     }),
   )
 })
@@ -46,13 +46,13 @@ describe('shards move one at a time, and keep serving requests', () => {
         )
       await cluster.clock.sleep(100)
       await queryAll()
-      const beganMs = cluster.clock.now()
+      const beganMs = cluster.clock.nowMs()
       const changed = change === 'joins' ? cluster.host({ name: 'test', modules }) : hosts[0]!.close()
       for (const _ of upTo(20)) {
         await cluster.clock.sleep(100)
-        const queriedMs = cluster.clock.now()
+        const queriedMs = cluster.clock.nowMs()
         await queryAll()
-        expect(cluster.clock.now() - queriedMs).toBeLessThan(100)
+        expect(cluster.clock.nowMs() - queriedMs).toBeLessThan(100)
       }
       await changed
       const claimsMs = (await shardRecords())
@@ -72,7 +72,7 @@ describe('without any call', () => {
       expect((await readAppRegistry(cluster.db, 'test')).hosts.get(joined.host!)!.shards).toBeGreaterThan(0)
       joined.crash()
       await cluster.clock.sleep(2_600)
-      expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
+      expect((await checkApp(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
   it('timers fire on time even if no other host ever saw the host that set them', () =>
@@ -85,7 +85,7 @@ describe('without any call', () => {
       await Promise.all(ids.map((id) => shortLived.entity(List, id).ring('bell', 2_000)))
       await shortLived.close()
       await cluster.clock.sleep(3_000)
-      expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
+      expect((await checkApp(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
   it('an idle entity is evicted, and is loaded again for a distant timer', () =>
@@ -95,7 +95,7 @@ describe('without any call', () => {
       expect((await readAppRegistry(cluster.db, 'test')).hosts.get(hosts[0]!.host!)!.activations).toBe(0)
       await cluster.clock.sleep(7_100)
       const states: unknown[] = []
-      await check(cluster.db, 'test', { modules: [List], onEntity: ({ state }) => states.push(state) })
+      await checkApp(cluster.db, 'test', { modules: [List], onEntity: ({ state }) => states.push(state) })
       expect(states).toEqual([{ items: [expect.any(Number)] }])
     }))
 
@@ -105,7 +105,7 @@ describe('without any call', () => {
       await Promise.all([sender.tell('b', 'add', upTo(20)), sender.tell('b', 'reject', [0])])
       await hosts[0]!.restart()
       await cluster.clock.sleep(2_000)
-      const { warnings } = await check(cluster.db, 'test')
+      const { warnings } = await checkApp(cluster.db, 'test')
       expect(warnings).toEqual(['list/a: the message reject to list/b of commit 2 was dead-lettered: NO'])
       expect(await app.entity(List, 'b').query('items')).toEqual(upTo(20))
     }))
@@ -168,7 +168,7 @@ describe('history', () => {
         await cluster.clock.sleep(100)
         expect(await list.stateAt(40)).toEqual({ revision: 40, state: { items: upTo(40) } })
         expect(await errorOf(list.stateAt(3))).toMatch(/^COMPACTED: commit 3 of list\/a/)
-        expect(await errorOf(take(1, list.watch({ mode: 'events', from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
+        expect(await errorOf(take(1, list.watchEvents({ from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
         expect(await errorOf(first.add(1))).toMatch(/^OUTCOME_UNKNOWN: the call is older than the history/)
       },
     ))
@@ -178,8 +178,8 @@ describe('watchers', () => {
   it('get values and events, even after their host has died', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
-      const values = take(5, list.watch({ view: ['items'] }))
-      const events = take(4, list.watch({ mode: 'events' }))
+      const values = take(5, list.watch('items'))
+      const events = take(4, list.watchEvents())
       for (const n of upTo(4)) {
         if (n === 3) await hosts[0]!.restart()
         await cluster.clock.sleep(1_500)
@@ -192,7 +192,7 @@ describe('watchers', () => {
   it('of one entity have a bounded number of different views', () =>
     scenario({ limits: { entityFeedsMax: 2 } }, async ({ app }) => {
       const list = app.entity('list', 'a').withOptions({ timeout: 500 })
-      const first = (viewer: string) => take(1, list.as(viewer).watch({ view: ['items', viewer] }))
+      const first = (viewer: string) => take(1, list.as(viewer).watch(['items', viewer]))
       await Promise.all(['ann', 'bob', 'ann'].map(first))
       expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
     }))
@@ -201,9 +201,7 @@ describe('watchers', () => {
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       const abort = new AbortController()
-      const [aborted, closed] = [abort.signal, undefined].map((signal) =>
-        take(9, list.watch({ view: ['items'], signal })),
-      )
+      const [aborted, closed] = [abort.signal, undefined].map((signal) => take(9, list.watch('items', { signal })))
       await cluster.clock.sleep(100)
       abort.abort()
       expect(await aborted).toHaveLength(1)
@@ -270,7 +268,9 @@ describe('check', () => {
       const [before, commit] = await db.getMany<StoredCommit>([keys.commit(key, 2), keys.commit(key, 3)])
       const changed = change(commit!, before!)
       await (changed === null ? db.delete(keys.commit(key, 3)) : db.put(keys.commit(key, 3), changed))
-      expect((await check(db, 'test', { modules: [List] })).problems).toContainEqual(expect.stringContaining(problem))
+      expect((await checkApp(db, 'test', { modules: [List] })).problems).toContainEqual(
+        expect.stringContaining(problem),
+      )
       await db.put(keys.commit(key, 3), commit)
       await app.entity(List, 'a').add(11)
     }),

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { check, consumer, type EntityModel, entity, graph, RejectedError } from '../../../../src/app/index.js'
+import { checkApp, consumer, type EntityModel, entity, graph, RejectedError } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../../src/client/index.js'
@@ -112,14 +112,14 @@ describe('deleting an entity', () => {
       const cart = app.entity(Cart, 'a')
       await Promise.all([cart.add(1), cart.checkOut('reject'), cart.add(2), cluster.clock.sleep(500)])
       expect(await cart.query('items')).toEqual([2])
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringContaining('dead-lettered')])
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([expect.stringContaining('dead-lettered')])
     }))
 
   it('is seen by watchers, which continue with the successor', () =>
     scenario(carts, async ({ app, cluster }) => {
       const cart = app.entity(Cart, 'a')
       await cart.add(1)
-      const [values, events] = [take(3, cart.watch({ view: ['items'] })), take(2, cart.watch({ mode: 'events' }))]
+      const [values, events] = [take(3, cart.watch('items')), take(2, cart.watchEvents())]
       await cluster.clock.sleep(100)
       await Promise.all([app.deleteEntity(Cart, 'a'), cluster.clock.sleep(PURGED_MS)])
       await cart.add(2)
@@ -133,9 +133,9 @@ describe('deleting an entity', () => {
   it('is not hidden from a watcher that resumes after the purge', () =>
     scenario(carts, async ({ app, cluster, hosts }) => {
       const cart = app.entity(Cart, 'a')
-      const firstEvent = (from: number) => take(1, cart.watch({ mode: 'events', from }))
+      const firstEvent = (from: number) => take(1, cart.watchEvents({ from }))
       await Promise.all([cart.add(1), cart.checkOut(), cluster.clock.sleep(PURGED_MS)])
-      expect(await take(1, cart.watch({ view: ['items'], from: 1 }))).toMatchObject([{ value: [] }])
+      expect(await take(1, cart.watch('items', { from: 1 }))).toMatchObject([{ value: [] }])
       expect(await errorOf(firstEvent(1))).toMatch(/^COMPACTED/)
       await cart.add(2)
       await hosts[0]!.restart()

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { check } from '../../../../src/app/index.js'
+import { checkApp } from '../../../../src/app/index.js'
 import { DEPTH_MAX } from '../../../../src/app/model/entity/isolation/freeze.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
@@ -90,13 +90,13 @@ describe('the store', () => {
       const leases = ids.map((id) => join(app, 'ann', { id }))
       const watcher = new Watcher(app)
       await sleep(5_000)
-      const [before, { commits }] = [await record(), await check(cluster.db, 'test')]
+      const [before, { commits }] = [await record(), await checkApp(cluster.db, 'test')]
       for (const step of upTo(200)) {
         for (const lease of leases) lease.setInput(encode(`step ${step}`).slice())
         await sleep(100)
       }
       expect(Math.abs((await record()).sequence - before.sequence - 20)).toBeLessThanOrEqual(1)
-      expect((await check(cluster.db, 'test')).commits).toBe(commits)
+      expect((await checkApp(cluster.db, 'test')).commits).toBe(commits)
       expect(watcher.last.inputs).toEqual({ ann: 'step 200' })
     }))
 
@@ -316,7 +316,7 @@ it('a failing tick is reported, changes nothing, and is retried until it succeed
     probe.isBroken = true
     await sleep(10_000)
     expect(await failures()).toMatchObject([{ kind: 'tick', error: 'Error: a bug' }])
-    expect((await check(cluster.db, 'test')).warnings).toEqual(['room/a: the tick keeps failing: Error: a bug'])
+    expect((await checkApp(cluster.db, 'test')).warnings).toEqual(['room/a: the tick keeps failing: Error: a bug'])
     expect(await room.query('score')).toBe(0)
     const ran = probe.ticks.length
     probe.isBroken = false

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type App, check, consumer, entity, RejectedError } from '../../../../src/app/index.js'
+import { type App, checkApp, consumer, entity, RejectedError } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readDueWork } from '../../../../src/app/runtime/storage/inspect/due-work.js'
 import { type SimulatedCluster, testEntity } from '../../../../src/testing/index.js'
@@ -100,7 +100,9 @@ describe('a full outbox', () => {
       expect(await errorOf(room.post(2, TEXT))).toMatch(/^OVERLOADED: room\/a cannot send to inbox\/1 now/)
       await room.stop('tick')
       const sizes: number[] = []
-      const { problems } = await check(cluster.db, 'test', { onEntity: ({ messages }) => sizes.push(messages.length) })
+      const { problems } = await checkApp(cluster.db, 'test', {
+        onEntity: ({ messages }) => sizes.push(messages.length),
+      })
       expect([problems, sizes]).toEqual([[], [10]])
       await hosts[0]!.restart({ modules })
       await expectDelivered(cluster, app, 1)
@@ -175,7 +177,7 @@ describe('undelivered messages', () => {
       await app.entity(Room, 'a').post(1, TEXT)
       const { key, value } = (await take(1, cluster.db.scan(overflowRows)))[0]!
       await cluster.db.delete(key)
-      expect((await check(cluster.db, 'test')).problems).toEqual([expect.stringContaining('overflow rows')])
+      expect((await checkApp(cluster.db, 'test')).problems).toEqual([expect.stringContaining('overflow rows')])
       await cluster.db.put(key, value)
     }))
 })

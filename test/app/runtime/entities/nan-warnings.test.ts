@@ -46,7 +46,7 @@ const warning = (place: string) => [{ kind: 'nan', id: 'a', cause: expect.string
 
 async function problemsAfter({ cluster: { db, clock } }: Fixture, ms: number) {
   await clock.sleep(ms)
-  return (await readAppHealth({ db, nowMs: clock.now(), mayRead: async () => true }, 'test')).problems
+  return (await readAppHealth({ db, nowMs: clock.nowMs(), mayRead: async () => true }, 'test')).problems
 }
 
 it.each<[Change, string]>([

@@ -28,9 +28,9 @@ describe('an app', () => {
   it('accepts a timeout as a string', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       await hosts[0]!.close()
-      const startedMs = cluster.clock.now()
+      const startedMs = cluster.clock.nowMs()
       await errorOf(app.entity(List, 'a').withOptions({ timeout: '2s' }).query('items'))
-      expect(cluster.clock.now() - startedMs).toBeCloseTo(2_000, -3)
+      expect(cluster.clock.nowMs() - startedMs).toBeCloseTo(2_000, -3)
     }))
 })
 

@@ -152,7 +152,7 @@ describe('once events have expired', () => {
     })
 
   it.each<[string, (fixture: Fixture) => Promise<unknown>]>([
-    ['a watch from the start', ({ app }) => take(1, app.entity(Brief, 'a').watch({ mode: 'events', from: 0 }))],
+    ['a watch from the start', ({ app }) => take(1, app.entity(Brief, 'a').watchEvents({ from: 0 }))],
     ['stateAt', ({ app }) => app.entity(Brief, 'a').stateAt(1)],
     ['a rebuild', ({ app }) => app.rebuildEntity(Brief, 'a')],
   ])('%s fails', (_, read) =>

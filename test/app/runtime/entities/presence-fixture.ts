@@ -1,4 +1,4 @@
-import { type App, type Context, type EntityModel, entity } from '../../../../src/app/index.js'
+import { type App, type EntityContext, type EntityModel, entity } from '../../../../src/app/index.js'
 import { PendingWork } from '../../../../src/app/model/entity/pending/pending-work.js'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
 import type { Lease } from '../../../../src/app/runtime/caller/leases.js'
@@ -6,7 +6,7 @@ import { leasesOf } from '../../../../src/app/runtime/host/app.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 
 const events = { logged: (state: { log: string[] }, line: string) => void state.log.push(line) }
-type RoomContext = Context<{ log: string[] }, typeof events>
+type RoomContext = EntityContext<{ log: string[] }, typeof events>
 
 interface RoomSettings extends Pick<EntityModel<unknown, unknown>, 'version' | 'expireAfter'> {
   readonly hasPresence?: boolean

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check } from '../../../../src/app/index.js'
+import { checkApp } from '../../../../src/app/index.js'
 import { keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
 import { leasesOf } from '../../../../src/app/runtime/host/app.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
@@ -236,7 +236,9 @@ describe('a presence handler that throws', () => {
       await sleep(10_000)
       expect(await log()).toContain('-bob')
       expect(await log()).not.toContain(line)
-      expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/presence handler keeps failing for ann.*a bug/)
+      expect((await checkApp(cluster.db, 'test')).warnings.join()).toMatch(
+        /presence handler keeps failing for ann.*a bug/,
+      )
       isFixed = true
       await sleep(31_000)
       expect((await log()).at(-1)).toBe(line)

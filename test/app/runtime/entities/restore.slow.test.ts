@@ -60,8 +60,8 @@ describe('a restored entity', () => {
   it('reaches the watchers of its views and events', () =>
     withList(async (fixture, list) => {
       const restore = await save(fixture, 1)
-      const values = take(2, list.watch({ view: ['items'] }))
-      const events = take(1, list.watch({ mode: 'events' }))
+      const values = take(2, list.watch('items'))
+      const events = take(1, list.watchEvents())
       await fixture.cluster.clock.sleep('1s')
       await restore({ overwrite: true })
       expect((await values)[1]).toEqual({ revision: 3, value: ['tea'] })

@@ -48,7 +48,7 @@ const withRooms = (body: (fixture: Fixture) => Promise<void>) => scenario({ modu
 
 async function problemsAfter({ cluster: { db, clock } }: Fixture, ms: number) {
   await clock.sleep(ms)
-  return (await readAppHealth({ db, nowMs: clock.now(), mayRead: async () => true }, 'test')).problems
+  return (await readAppHealth({ db, nowMs: clock.nowMs(), mayRead: async () => true }, 'test')).problems
 }
 
 const warning = (text: string) => [{ kind: 'size', count: 1, id: 'a', cause: expect.stringContaining(text) }]

@@ -22,10 +22,10 @@ describe('erasing a history', () => {
     scenario(books, async ({ app }) => {
       const book = app.entity(Book, 'b')
       await book.add('x')
-      await take(1, book.watch({ mode: 'events', from: 0 }))
+      await take(1, book.watchEvents({ from: 0 }))
       await book.forget(MARKER)
       await app.eraseHistory(Book, 'b')
-      const reads = [book.stateAt(1), take(1, book.watch({ mode: 'events', from: 1 })), app.rebuildEntity(Book, 'b')]
+      const reads = [book.stateAt(1), take(1, book.watchEvents({ from: 1 })), app.rebuildEntity(Book, 'b')]
       for (const error of await Promise.all(reads.map(errorOf))) expect(error).toMatch(/^COMPACTED/)
     }))
 

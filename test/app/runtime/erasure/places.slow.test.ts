@@ -33,8 +33,8 @@ it.each(ALL_PLACES.filter(([, place]) => !place.outlivesRetention))(
       await fixture.hosts[0]!.restart()
       // Simulated time is most of this file's cost, so the wait ends as soon as the rows have gone.
       const { clock, db } = fixture.cluster
-      const deadlineMs = clock.now() + 2 * RETENTION_MS
-      while (clock.now() < deadlineMs && (await rowsWith(db)).length > 0) await clock.sleep('5s')
+      const deadlineMs = clock.nowMs() + 2 * RETENTION_MS
+      while (clock.nowMs() < deadlineMs && (await rowsWith(db)).length > 0) await clock.sleep('5s')
       expect(await rowsWith(fixture.cluster.db)).toEqual([])
     }),
 )

@@ -328,7 +328,7 @@ export const PLACES: Record<string, Place> = {
     (app) => app.invoke('job', MARKER, { id: 'r' }).then(() => startWith(null, { reuseId: 'ifEnded' })(app)),
   ),
   'a signal that a replaced run has left unread': inRun(/job/, nothing, async (app) => {
-    await app.invoke('job', null, { id: 'r', signal: { name: 'unread', data: MARKER } })
+    await app.invoke('job', null, { id: 'r', withSignal: { name: 'unread', data: MARKER } })
     await startWith(null, { reuseId: 'ifEnded' })(app)
   }),
   'a signal that a missing run has rejected': {

@@ -6,7 +6,7 @@ import { scenario } from '../entities/fixtures.js'
 const id = 'a'
 const ANN = { user: 'ann' }
 const BOB = { user: 'bob' }
-const END = { id, signal: { name: 'end' } } as const
+const END = { id, withSignal: { name: 'end' } } as const
 const REUSE = { ...END, reuseId: 'ifEnded' } as const
 
 const job = workflow('job', { shards: 1 }, (ctx, _input: null) => ctx.waitForSignal('end'))
@@ -28,7 +28,7 @@ function afterRunOfAnn(body: (app: App) => Promise<void>) {
 it.each<Labels | undefined>([undefined, ANN, { plan: 'pro' }])('erases a run that was replaced with %j', (labels) =>
   afterRunOfAnn(async (app) => {
     await app.invoke(job, null, { ...REUSE, labels })
-    expect((await app.getRun(job, id).graph()).labels).toEqual({ ...ANN, ...labels })
+    expect((await app.getRun(job, id).describe()).labels).toEqual({ ...ANN, ...labels })
     expect(await app.listRuns({ workflow: job, labels: ANN }).delete()).toBe(1)
   }),
 )

@@ -40,7 +40,7 @@ describe('deleting a run', () => {
       await app.invoke(parent, 1, { id: 'p' })
       await app.invoke(nap, 2, { id: 'chosen', reuseId: 'ifEnded' })
       await app.getRun(parent, 'p').delete()
-      expect(await app.getRun(nap, 'chosen').graph()).toMatchObject({ input: 2 })
+      expect(await app.getRun(nap, 'chosen').describe()).toMatchObject({ input: 2 })
     }))
 
   it('finds the children of rounds whose commits have been trimmed', () => {

@@ -16,7 +16,7 @@ const failOver = ({ hosts }: Fixture) => hosts[0]!.restart()
 function watchNames({ app, cluster }: Fixture): () => Promise<unknown> {
   let shown: unknown
   const follow = async () => {
-    for await (const { value } of app.entity(Book, MARKER).watch({ view: ['names'] })) shown = value
+    for await (const { value } of app.entity(Book, MARKER).watch('names')) shown = value
   }
   follow().catch((error) => {
     shown = error
@@ -65,11 +65,11 @@ describe('erasing a deleted entity', () => {
     scenario(books, async (fixture) => {
       const book = fixture.app.entity(Book, MARKER)
       await book.add('a')
-      await take(1, book.watch({ mode: 'events', from: 0 }))
+      await take(1, book.watchEvents({ from: 0 }))
       await remove(fixture)
       await erase(fixture)
       const addLater = fixture.cluster.clock.sleep('1s').then(() => book.add('b'))
-      const [updates] = await Promise.all([take(1, book.watch({ mode: 'events' })), addLater])
+      const [updates] = await Promise.all([take(1, book.watchEvents()), addLater])
       expect(updates).toEqual([{ revision: 3, events: [['added', 'b']] }])
     }))
 })

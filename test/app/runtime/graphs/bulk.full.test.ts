@@ -13,7 +13,7 @@ describe('terminating runs in bulk', () => {
     const outage = new Promise<void>((resolve) => {
       failAll = resolve
     })
-    const doomed = task('doomed', { concurrency: RUNS }, async (ctx) => {
+    const doomed = task('doomed', { concurrencyPerHost: RUNS }, async (ctx) => {
       ctx.signal.addEventListener('abort', failAll)
       await outage
       throw new NonRetryableError('the service is down')

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, fn, graph, type Workflow } from '../../../../src/app/index.js'
+import { checkApp, fn, graph, type Workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
@@ -25,9 +25,9 @@ describe('a child run', () => {
     const parent = graph('parent', { shards }, (w) => w.child(nap, 1_000))
     return scenario({ modules: [parent, nap] }, async ({ app }) => {
       const run = await app.start(parent, undefined, { id: 'p', fairnessKey: 'k' })
-      const child = app.getRun(nap, (await run.graph()).nodes[0]!.children!.open[0]!)
+      const child = app.getRun(nap, (await run.describe()).steps[0]!.children!.open[0]!)
       await child.cancel()
-      expect(await child.graph()).toMatchObject({ parent: { type: 'parent', id: 'p' }, fairnessKey: 'k' })
+      expect(await child.describe()).toMatchObject({ parent: { type: 'parent', id: 'p' }, fairnessKey: 'k' })
       expect(await errorOf(run.result())).toMatch(/^STUCK.*was cancelled/)
       await run.retry()
       expect(await run.result()).toBe(1_000)
@@ -52,9 +52,9 @@ describe('a child run', () => {
     return scenario({ modules: [naps], limits }, async ({ app, cluster, hosts }) => {
       const run = await app.start(naps, [2_000])
       await cluster.clock.sleep(1_000)
-      expect((await run.graph()).status).toBe('stuck')
+      expect((await run.describe()).status).toBe('stuck')
       await cluster.host({ name: 'test', modules: [nap], limits })
-      while ((await run.graph()).status === 'stuck') await cluster.clock.sleep(100)
+      while ((await run.describe()).status === 'stuck') await cluster.clock.sleep(100)
       hosts[0]!.crash()
       await cluster.clock.sleep(7_000)
       await hosts[0]!.restart()
@@ -72,7 +72,7 @@ describe('a child run', () => {
       await hosts[0]!.close()
       const rows = await take(99, db.scan({ prefix: keys.shardRecord({ app: 'test', type, number: 0 }) }))
       await db.batch(rows.map(({ key }) => ({ delete: key })))
-      expect((await check(db, 'test')).problems).toEqual([expect.stringMatching(problem)])
+      expect((await checkApp(db, 'test')).problems).toEqual([expect.stringMatching(problem)])
       await db.batch(rows.map(({ key, value }) => ({ put: key, value })))
     }),
   )

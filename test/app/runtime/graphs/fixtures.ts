@@ -27,4 +27,4 @@ export const Account = entity(
 
 export const balanceOf = (app: App, id: string) => app.entity(Account, id).query('balance')
 
-export const statusesOf = async (run: Run) => (await run.graph()).nodes.map(({ status }) => status).join(' ')
+export const statusesOf = async (run: Run) => (await run.describe()).steps.map(({ status }) => status).join(' ')

@@ -67,7 +67,7 @@ describe('the attempts of a task', () => {
     return scenario({ modules: [limited] }, async ({ app, cluster }) => {
       const run = await app.start(limited)
       await cluster.clock.sleep(2_000)
-      const [step] = (await run.graph()).nodes
+      const [step] = (await run.describe()).steps
       expect(step).toMatchObject({ status: 'retrying', error: 'RetryAfter: rate limited', dueAt: expect.any(Number) })
     })
   })
@@ -81,7 +81,7 @@ describe('the attempts of a task', () => {
     return scenario({ modules: [limited] }, async ({ app, cluster }) => {
       const run = await app.start(limited)
       await cluster.clock.sleep(15_000)
-      expect([calls, (await run.graph()).nodes[0]!.status]).toEqual([102, 'stuck'])
+      expect([calls, (await run.describe()).steps[0]!.status]).toEqual([102, 'stuck'])
       await run.retry()
       await cluster.clock.sleep(15_000)
       expect(calls).toBe(204)
@@ -102,7 +102,7 @@ describe('the attempts of a task', () => {
       await cluster.host({ name: 'test', workflows: [copy] })
       const run = await app.start(copy)
       await cluster.clock.sleep(4_000)
-      expect((await run.graph()).nodes[0]!.progress?.value).toBe(0)
+      expect((await run.describe()).steps[0]!.progress?.value).toBe(0)
       expect(await run.result({ timeout: '20s' })).toBe(8)
       const events = (await run.history()).slice(1, 5).map(({ value, error }) => value ?? error)
       expect(events).toEqual([0, 6, 8, 'the task did not call ctx.progress for 2000 ms'])

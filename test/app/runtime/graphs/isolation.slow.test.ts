@@ -21,7 +21,7 @@ interface Fixture {
   readonly app: App
   /** The host of each call of the task. */
   readonly starts: SimulatedHost[]
-  addHost(options?: Partial<SimulatedAppOptions>, concurrency?: number): Promise<SimulatedHost>
+  addHost(options?: Partial<SimulatedAppOptions>, concurrencyPerHost?: number): Promise<SimulatedHost>
   startRuns(count: number, work: Work): Promise<Run[]>
 }
 
@@ -34,8 +34,8 @@ function crashAndRestart(cluster: SimulatedCluster, host: SimulatedHost): Promis
 function withHosts(body: (fixture: Fixture) => Promise<void>) {
   return scenario({ hosts: 0 }, ({ cluster, app }) => {
     const starts: SimulatedHost[] = []
-    const addHost: Fixture['addHost'] = async (options, concurrency = 100) => {
-      const work = task('work', { maxAttempts: 1, concurrency }, async (_, what: Work) => {
+    const addHost: Fixture['addHost'] = async (options, concurrencyPerHost = 100) => {
+      const work = task('work', { maxAttempts: 1, concurrencyPerHost }, async (_, what: Work) => {
         starts.push(host)
         await cluster.clock.sleep(what === 'crash' ? 100 : what)
         if (what === 'crash') await crashAndRestart(cluster, host)
@@ -70,7 +70,7 @@ it('a task for which the watchdog kills the host on every attempt gets no neighb
     const db = cluster.client()
     const work = task('work', async ({ runId, attempt }, what: Work) => {
       if (what !== 'crash') return cluster.clock.sleep(what)
-      const { startedAt } = await app.getRun(jobs, runId).graph()
+      const { startedAt } = await app.getRun(jobs, runId).describe()
       const name = `jobs/${runId}/${startedAt}.0.${attempt}`
       await recordBlockedJob(db, 'test', { name, host: host.host!, maxAttempts: 5, durationMs: 1, error: 'it looped' })
       await crashAndRestart(cluster, host)
@@ -78,7 +78,7 @@ it('a task for which the watchdog kills the host on every attempt gets no neighb
     const host: SimulatedHost = await cluster.host({ name: 'test', modules: [jobs, work] })
     const [healthy, looping] = [await app.start(jobs, 12_000), await app.start(jobs, 'crash')]
     expect(await errorOf(results([looping]))).toMatch(/^STUCK.*it looped/)
-    expect((await looping.graph()).nodes[0]!.failures).toBe(5)
+    expect((await looping.describe()).steps[0]!.failures).toBe(5)
     expect(await errorOf(results([healthy]))).toBe('no error')
   }))
 
@@ -289,9 +289,9 @@ describe('the record of a failed task', () => {
       const stack = expect.stringContaining('at chargeCard')
       const cause = { name: 'Error', message: 'x'.repeat(1_000), code: 111, stack }
       const failure = { name: 'TypeError', message: 'declined', code: 'E_CARD', stack, cause }
-      expect((await run.graph()).nodes[0]!.failure).toEqual(failure)
+      expect((await run.describe()).steps[0]!.failure).toEqual(failure)
       await run.complete('work')
-      expect((await run.graph()).nodes[0]!.failure).toBeUndefined()
+      expect((await run.describe()).steps[0]!.failure).toBeUndefined()
       expect((await run.history())[1]!.failure).toEqual(failure)
     }))
 
@@ -300,7 +300,7 @@ describe('the record of a failed task', () => {
     return scenario({ modules: [wide, failing] }, async ({ app, cluster }) => {
       const run = await app.start(wide)
       await cluster.clock.sleep(1_000)
-      expect((await run.graph()).nodes.filter(({ failure }) => failure).length).toBeLessThan(32)
+      expect((await run.describe()).steps.filter(({ failure }) => failure).length).toBeLessThan(32)
       expect((await run.history()).filter(({ failure }) => failure).length).toBe(40)
     })
   })

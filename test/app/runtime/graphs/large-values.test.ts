@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { check, fn, graph, NonRetryableError, type StepOutcome, task } from '../../../../src/app/index.js'
+import { checkApp, fn, graph, NonRetryableError, type StepOutcome, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
@@ -30,7 +30,7 @@ describe('a large result', () => {
       const run = await app.start(report)
       const result = await run.result()
       expect({ ...result, text: digestOf(result.text) }).toEqual({ ...value, text: digestOf(value.text) })
-      expect((await run.graph()).result).toMatchObject({ $largeValue: { bytes: expect.closeTo(2 * MiB, -3) } })
+      expect((await run.describe()).result).toMatchObject({ $largeValue: { bytes: expect.closeTo(2 * MiB, -3) } })
     })
   })
 
@@ -146,7 +146,7 @@ describe('data that looks like a reference', () => {
     scenario({ modules: [echo, make, produce] }, async ({ app }) => {
       const run = await app.start(make, LARGE)
       await run.result()
-      const { result: reference } = await run.graph()
+      const { result: reference } = await run.describe()
       expect(await app.invoke(echo, reference)).toEqual(reference)
     }))
 
@@ -156,7 +156,7 @@ describe('data that looks like a reference', () => {
       await secret.result()
       const run = await app.start(broken)
       await errorOf(run.result())
-      await run.complete('broken', (await secret.graph()).result)
+      await run.complete('broken', (await secret.describe()).result)
       expect(await errorOf(run.result())).toMatch(/^NOT_FOUND: .* a large value of another run/)
     }))
 })
@@ -182,11 +182,11 @@ describe('the large values of a run', () => {
   it('are deleted if a zombie stores them after the run is gone, and reported until then', () =>
     scenario({ modules, limits }, async ({ cluster }) => {
       await cluster.db.bucket(keys.largeValues('test', 'brief')).put(['gone', 1, 0, 'hash'], textOf(LARGE))
-      expect((await check(cluster.db, 'test')).warnings).toEqual([
+      expect((await checkApp(cluster.db, 'test')).warnings).toEqual([
         expect.stringContaining('1 large values belong to no run'),
       ])
       await cluster.clock.sleep('3s')
-      expect([await valueRows(cluster.db), (await check(cluster.db, 'test')).warnings]).toEqual([[], []])
+      expect([await valueRows(cluster.db), (await checkApp(cluster.db, 'test')).warnings]).toEqual([[], []])
     }))
 
   it('are reported by check if they are missing', () =>
@@ -195,7 +195,7 @@ describe('the large values of a run', () => {
       const bucket = db.bucket(keys.largeValues('test', 'make'))
       for await (const { key, value } of bucket.scan()) {
         await bucket.delete(key)
-        expect((await check(db, 'test')).problems).toEqual([
+        expect((await checkApp(db, 'test')).problems).toEqual([
           expect.stringMatching(/^make\/a: its large value .* is missing/),
         ])
         await bucket.put(key, value, { codec: 'bytes' })

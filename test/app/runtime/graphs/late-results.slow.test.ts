@@ -179,7 +179,10 @@ describe('a handler that reads its signal', () => {
 describe('a handler that never ends', () => {
   const hangsOnce = (): Script => {
     let calls = 0
-    return { charge: { timeout: '1s', maxAttempts: 5, concurrency: 1 }, before: async () => calls++ > 0 || forever() }
+    return {
+      charge: { timeout: '1s', maxAttempts: 5, concurrencyPerHost: 1 },
+      before: async () => calls++ > 0 || forever(),
+    }
   }
 
   it('makes its run stuck, even under a new owner, and a bulk retry leaves it alone', () =>
@@ -190,7 +193,7 @@ describe('a handler that never ends', () => {
       await owner.restart()
       expect(await run.retry()).toBe(0)
       await cluster.clock.sleep(20_000)
-      expect(await run.graph()).toMatchObject({ status: 'stuck', nodes: [{ isOverdue: true }, {}] })
+      expect(await run.describe()).toMatchObject({ status: 'stuck', steps: [{ isOverdue: true }, {}] })
       expect(ledger).toEqual([])
     }))
 
@@ -274,7 +277,7 @@ describe('a success on a host that was presumed dead', () => {
       expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED/)
       await resume()
       expect(await bank.app.listRuns({ workflow: 'checkout' }).counts()).toMatchObject({ stuck: 1 })
-      expect((await run.graph()).nodes.at(-1)).toMatchObject({ name: 'checkout', hasLateResult: true })
+      expect((await run.describe()).steps.at(-1)).toMatchObject({ name: 'checkout', hasLateResult: true })
     }))
 
   /** Cancels a run during its charge, which then succeeds after the run has ended. */
@@ -312,7 +315,7 @@ describe('a success on a host that was presumed dead', () => {
       await bank.addWorker()
       expect(await run.result({ timeout: '1m' })).toBe('receipt')
       await resume()
-      expect(await run.graph()).toMatchObject({ status: 'completed', nodes: [{ hasLateResult: true }, {}] })
+      expect(await run.describe()).toMatchObject({ status: 'completed', steps: [{ hasLateResult: true }, {}] })
       expect(bank.owner.logs.join()).toMatch(/warn: a task of checkout\/.* succeeded, but the result/)
     }))
 })

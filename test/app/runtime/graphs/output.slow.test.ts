@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { check, graph, type OutputEvent, type Run, type TaskContext, task } from '../../../../src/app/index.js'
+import { checkApp, graph, type OutputEvent, type Run, type TaskContext, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
@@ -373,7 +373,7 @@ it.each([
     const [row] = await storedRows(cluster)
     const key = keys.index(SHARD, 'output', id, ...position)
     await cluster.db.batch([{ put: key, value: row!.value, codec: 'msgpack', raw: true }])
-    expect((await check(cluster.db, 'test')).problems).toContain(problem)
+    expect((await checkApp(cluster.db, 'test')).problems).toContain(problem)
     await cluster.db.delete(key)
   }),
 )

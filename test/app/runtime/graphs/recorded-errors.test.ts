@@ -62,7 +62,7 @@ describe('the members of an AggregateError', () => {
     return scenario({ modules: [any, flow, failing] }, async ({ app }) => {
       const run = await app.start(flow)
       expect((await run.result()).message).toMatch(BOTH)
-      expect((await run.graph()).nodes[0]!.failure!.errors).toMatchObject([{ name: 'Error' }, { name: 'TypeError' }])
+      expect((await run.describe()).steps[0]!.failure!.errors).toMatchObject([{ name: 'Error' }, { name: 'TypeError' }])
       expect(await errorOf(app.invoke(failing))).toMatch(BOTH)
     })
   })

@@ -13,7 +13,7 @@ describe('starting a run', () => {
     return scenario({ modules: [drains, count] }, async ({ app }) => {
       const run = await app.start(drains, ['x'], { id: 'a' })
       expect(await errorOf(app.start(drains, ['y', 'z'], { id: 'a' }))).toMatch(/^ALREADY_STARTED/)
-      expect((await run.graph()).input).toEqual(['x'])
+      expect((await run.describe()).input).toEqual(['x'])
     })
   })
 
@@ -48,7 +48,7 @@ describe('a task queue', () => {
   it('is still fair after a store outage', () =>
     scenario({ modules: [one] }, async ({ app, cluster }) => {
       let calls = 0
-      const slow = task('text', { concurrency: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
+      const slow = task('text', { concurrencyPerHost: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
       await cluster.host({ name: 'test', modules: [slow] })
       await Promise.all(upTo(80).map(() => app.start(one, 1, { fairnessKey: 'large' })))
       const node = cluster.crash('leader')
@@ -68,7 +68,7 @@ describe('a task queue', () => {
     })
     return scenario({ hosts: 0 }, async ({ app, cluster }) => {
       const times = new Set<number>()
-      const timed = task('count', () => void times.add(cluster.clock.now()))
+      const timed = task('count', () => void times.add(cluster.clock.nowMs()))
       await cluster.host({ name: 'test', modules: [fans, text, timed] })
       await (await app.start(fans)).result()
       expect(times.size).toBeGreaterThanOrEqual(4)

@@ -29,7 +29,8 @@ const texts = graph('texts', { shards: 1 }, (w, lengths: number[]) => void lengt
 const runs = [double, text, positive, chain, waits, texts]
 
 const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
-const statuses = async (run: Run) => (await run.graph()).nodes.map(({ name, status }) => `${name} ${status}`).join(', ')
+const statuses = async (run: Run) =>
+  (await run.describe()).steps.map(({ name, status }) => `${name} ${status}`).join(', ')
 
 describe('a run', () => {
   it('accepts durations in milliseconds or as strings, and never takes its input for options', () => {
@@ -56,12 +57,12 @@ describe('a run', () => {
       await hosts[0]!.close()
       expect(await run.history()).toMatchObject([
         { type: 'started', value: 3, changes: { double: 'running' } },
-        { type: 'completed', node: 'double', attempt: 1, value: 6, changes: { positive: 'running' } },
-        { type: 'completed', node: 'positive' },
-        { type: 'completed', node: 'double#2' },
+        { type: 'completed', step: 'double', attempt: 1, value: 6, changes: { positive: 'running' } },
+        { type: 'completed', step: 'positive' },
+        { type: 'completed', step: 'double#2' },
         { type: 'rejected', error: expect.stringContaining('ALREADY_STARTED') },
       ])
-      expect(toMermaid(await run.graph())).toContain('n2["double#35;2<br>completed"]:::completed\n  n0 --> n1')
+      expect(toMermaid(await run.describe())).toContain('n2["double#35;2<br>completed"]:::completed\n  n0 --> n1')
     }))
 
   it('type-checks the values passed between tasks', () => {
@@ -114,7 +115,7 @@ describe('a run', () => {
       await run.override('n', 3)
       await hosts[0]!.restart()
       expect(await run.result()).toBe(3)
-      expect((await run.graph()).updatedAt).toBeGreaterThanOrEqual(at)
+      expect((await run.describe()).updatedAt).toBeGreaterThanOrEqual(at)
     }))
 
   it('rejects a signal that is scheduled for after its timeout', () =>
@@ -152,7 +153,7 @@ describe('a run', () => {
       await cluster.clock.sleep(4_000)
       await run.signal('go')
       expect(await run.result()).toBe(2)
-      const [go, sleep] = (await run.graph()).nodes
+      const [go, sleep] = (await run.describe()).steps
       expect(Math.floor((sleep!.updatedAt - go!.updatedAt) / 100)).toBe(30)
     })
   })
@@ -290,7 +291,9 @@ describe('many runs', () => {
 
 describe('bad input', () => {
   it('names an unknown option and lists the valid ones', () => {
-    expect(() => task('t', { retries: 1 } as never, () => {})).toThrow(/"retries".*timeout, maxAttempts, concurrency/)
+    expect(() => task('t', { retries: 1 } as never, () => {})).toThrow(
+      /"retries".*timeout, maxAttempts, concurrencyPerHost/,
+    )
     expect(() => graph('w', { ttl: '1d' } as never, () => {})).toThrow(/"ttl".*retention/)
   })
 
@@ -312,7 +315,7 @@ describe('bad input', () => {
         [(w) => Reflect.get(w.waitForSignal('e'), 'field'), /a Ref has no value/],
         [(w) => w.run(any, { ...w.waitForSignal('e') }), /a Ref has no value/],
         [(w) => Promise.resolve(w.run(any)), /returned a promise/],
-        [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
+        [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 steps/],
         [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],
       ]
       for (const [build, message] of cases) expect(await errorOf(app.start(graph('chain', build)))).toMatch(message)
@@ -355,7 +358,7 @@ it('draws small and large graphs, and escapes their names', async () => {
       execution: 0,
       inputs: inputs(n),
     }))
-    const svg = await toSvg({ nodes } as never)
+    const svg = await toSvg({ steps: nodes } as never)
     expect(new Set(svg.match(/translate\(\d+ \d+\)/g)).size).toBe(count)
     expect(svg).not.toMatch(/<\d|NaN|Infinity/)
   }

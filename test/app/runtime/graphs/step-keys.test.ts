@@ -53,7 +53,7 @@ describe('ctx.idempotencyKey', () => {
     })
     const order = graph('order', { shards }, (w) => w.run(pay, w.waitForSignal<string>('card')))
     return scenario({ modules: [pay, order] }, async ({ app }) => {
-      const run = await app.start(order, undefined, { signal: { name: 'card', data: 'visa' } })
+      const run = await app.start(order, undefined, { withSignal: { name: 'card', data: 'visa' } })
       await errorOf(run.result())
       await run.override('card', 'amex')
       await run.result()

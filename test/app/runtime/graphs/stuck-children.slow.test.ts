@@ -58,7 +58,7 @@ function fixture() {
 
 async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStatus, afterMs = 3_000): Promise<void> {
   await cluster.clock.sleep(afterMs)
-  expect((await run.graph()).status).toBe(status)
+  expect((await run.describe()).status).toBe(status)
 }
 
 const SHAPES = ['child', 'grandchild', 'map']
@@ -84,7 +84,7 @@ describe('a run with a stuck descendant', () => {
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
       await expectStatus(cluster, run, 'stuck')
-      expect((await run.graph()).stuckOn).toMatchObject({ workflow: 'leaf', step: 'fragile' })
+      expect((await run.describe()).stuckOn).toMatchObject({ workflow: 'leaf', step: 'fragile' })
       expect(await errorOf(run.result())).toMatch(/^STUCK.*leaf\/\$.* at fragile: .*out of order/)
       expect(await run.retry()).toBe(shape === 'map' ? 20 : 1)
       await expectStatus(cluster, run, 'stuck')
@@ -104,8 +104,8 @@ describe('a run with a stuck descendant', () => {
       const run = await app.start(top, ['map', 'leaf'])
       for (let left = 20; left > 0; left--) {
         await expectStatus(cluster, run, 'stuck', 1_000)
-        const { stuckOn, nodes } = await run.graph()
-        expect(nodes.at(-1)!.children!.stuck).toHaveLength(left)
+        const { stuckOn, steps } = await run.describe()
+        expect(steps.at(-1)!.children!.stuck).toHaveLength(left)
         await app.getRun(stuckOn!.workflow, stuckOn!.id).complete('fragile', 1)
       }
       await expectStatus(cluster, run, 'completed')
@@ -196,7 +196,7 @@ describe('a run with a stuck descendant', () => {
       expect(await balanceOf(app, 'paid')).toBe(5)
       if (ending === 'cancelled') await run.cancel()
       await expectStatus(cluster, run, 'stuck', ending === 'cancelled' ? 3_000 : 60_000)
-      expect(await run.graph()).toMatchObject({ endingAs: ending, stuckOn: { workflow: 'bad-undo' } })
+      expect(await run.describe()).toMatchObject({ endingAs: ending, stuckOn: { workflow: 'bad-undo' } })
       expect(await balanceOf(app, 'paid')).toBe(0)
       world.isBroken = false
       await run.retry()

@@ -49,7 +49,7 @@ describe('a consumer that is 1,600 commits behind', () => {
 
 it('runs long tasks side by side again after two unrelated crashes', () =>
   scenario({}, async ({ app, cluster }) => {
-    const slow = task('slow', { concurrency: 100 }, () => cluster.clock.sleep(5_000))
+    const slow = task('slow', { concurrencyPerHost: 100 }, () => cluster.clock.sleep(5_000))
     const flow = graph('flow', { shards: 1 }, (w) => void upTo(60).map(() => w.run(slow)))
     const host = await cluster.host({ name: 'test', modules: [flow, slow] })
     const run = await app.start(flow)

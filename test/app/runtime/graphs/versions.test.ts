@@ -93,13 +93,13 @@ expensive(describe).each(KINDS)('a %s that starts after a deploy', (kind) => {
 describe('a run whose child would use another version', () => {
   const used: number[] = []
   const [v1, v2] = [release(1, 1, used), release(2, 1, used)]
-  const errorsOf = async (run: Run) => (await run.graph()).nodes.map(({ error }) => error).join()
+  const errorsOf = async (run: Run) => (await run.describe()).steps.map(({ error }) => error).join()
 
   it('is stuck, says why, and goes on with the new code only after a retry by name', () =>
     withDeploys(v1.all, 'child', async ({ run, cluster, deploy }) => {
       await deploy(...v2.all, v1.count)
       await cluster.clock.sleep(6_000)
-      expect((await run.graph()).status).toBe('stuck')
+      expect((await run.describe()).status).toBe('stuck')
       expect(await errorsOf(run)).toMatch(/version 2 of the task count, not 1; roll back.*retry round by name/)
       expect(await run.retry()).toBe(0)
       await run.retry('round')

@@ -26,7 +26,7 @@ function withWorkers(
     const calls: Fixture['calls'] = []
     const worker: Fixture['worker'] = async (name, settings = {}) => {
       const nap = task('nap', settings, async (context, ms: number) => {
-        calls.push({ worker: name, atMs: cluster.clock.now(), context })
+        calls.push({ worker: name, atMs: cluster.clock.nowMs(), context })
         await cluster.clock.sleep(ms)
         return name
       })
@@ -52,7 +52,7 @@ describe('a task', () => {
         const first = await worker('first', { maxAttempts: 1 })
         const run = await app.start(naps, { ms: 10_000 })
         await worker('second', { maxAttempts: 1 })
-        const faultMs = cluster.clock.now()
+        const faultMs = cluster.clock.nowMs()
         await first[fault]()
         expect(await run.result({ timeout: '1m' })).toBe('second')
         expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
@@ -85,7 +85,7 @@ describe('a task', () => {
       expect(await (await app.start(naps, { ms: 1, version: 2 })).result()).toBe('new')
       await cluster.clock.sleep(11_000)
       expect(await app.listRuns({ workflow: naps }).counts()).toMatchObject({ stuck: 1, requiredTasks: { 'nap@1': 1 } })
-      expect((await old.graph()).nodes[0]!.error).toMatch(/no worker for task nap@1/)
+      expect((await old.describe()).steps[0]!.error).toMatch(/no worker for task nap@1/)
       await worker('old')
       expect(await old.result()).toBe('old')
     }))
@@ -108,7 +108,7 @@ describe('a worker', () => {
     withWorkers({ hosts: 2 }, async ({ app, calls, hosts, worker }) => {
       const start = (fairnessKey: string, count: number) =>
         Promise.all(upTo(count).map(() => app.start(naps, { ms: 200 }, { fairnessKey })))
-      await worker('only', { concurrency: 4 })
+      await worker('only', { concurrencyPerHost: 4 })
       await start('large', 600)
       for (const isTakenOver of [false, true]) {
         const small = await start('small', 10)

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { check } from '../../../../src/app/index.js'
+import { checkApp } from '../../../../src/app/index.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { checkForRepair } from '../../../../src/app/runtime/diagnostics/check.js'
@@ -40,6 +40,6 @@ it.each<[string, BatchOperation[]]>([
     expect(damaged).toEqual([{ type: 'auction', name: 'byPrice', isCurrent: true }])
     await app.index(Auction, 'byPrice').rebuild()
     expect(await prices(app)).toEqual(['a0=0', 'a1=5'])
-    expect((await check(db, APP)).problems).toEqual([])
+    expect((await checkApp(db, APP)).problems).toEqual([])
   }),
 )

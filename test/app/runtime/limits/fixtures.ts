@@ -24,10 +24,10 @@ export class Calls {
 
   async record({ label, ms }: Work): Promise<string> {
     const { clock } = this.cluster
-    const call = { label, startMs: clock.now(), endMs: Number.POSITIVE_INFINITY }
+    const call = { label, startMs: clock.nowMs(), endMs: Number.POSITIVE_INFINITY }
     this.all.push(call)
     await clock.sleep(ms)
-    call.endMs = clock.now()
+    call.endMs = clock.nowMs()
     return label
   }
 

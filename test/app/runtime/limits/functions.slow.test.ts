@@ -4,7 +4,7 @@ import { upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
 /** Defines a workflow function whose only step is an inline one with these limits. */
-function inlineApp(limit: Limits, options: { concurrency?: number } = {}) {
+function inlineApp(limit: Limits, options: { concurrencyPerHost?: number } = {}) {
   const calls = new Calls()
   const job = workflow('job', options, (ctx, input: Work) => ctx.step('work', { limit }, () => calls.record(input)))
   return { calls, modules: [job] }
@@ -33,11 +33,11 @@ describe('a limit on an inline step', () => {
   })
 
   it("leaves the function's slot to other runs while the step waits", () =>
-    withApp(inlineApp(perKey, { concurrency: 2 }), async ({ calls, start, sleep }) => {
+    withApp(inlineApp(perKey, { concurrencyPerHost: 2 }), async ({ calls, start, sleep }) => {
       await start('holder', 5_000, { fairnessKey: 'a' })
       const waiter = await start('waiter', 1, { fairnessKey: 'a' })
       await sleep(100)
-      expect((await waiter.graph()).nodes[1]).toMatchObject({ status: 'waiting', waitingFor: 'per-key/a' })
+      expect((await waiter.describe()).steps[1]).toMatchObject({ status: 'waiting', waitingFor: 'per-key/a' })
       await resultsOf([start('other', 1, { fairnessKey: 'b' }), waiter])
       expect(calls.labels).toEqual(['holder', 'other', 'waiter'])
     }))
@@ -74,7 +74,7 @@ describe('a limit on an inline step', () => {
       await sleep(100)
       isBroken = true
       await resultsOf([start('other', 1)])
-      expect((await broken.graph()).status).toBe('stuck')
+      expect((await broken.describe()).status).toBe('stuck')
       isBroken = false
       await broken.retry()
       await resultsOf([broken])
@@ -111,7 +111,7 @@ describe('a limit on the runs of a function', () => {
     return withApp({ calls: new Calls(), modules: [job] }, async ({ app }) => {
       const [first, second] = [await app.start(job), await app.start(job)]
       await second.signal('go', 'second')
-      expect(await second.graph()).toMatchObject({ waitingFor: 'one', nodes: [{ status: 'pending' }] })
+      expect(await second.describe()).toMatchObject({ waitingFor: 'one', steps: [{ status: 'pending' }] })
       await first.signal('go', 'first')
       expect(await resultsOf([first, second])).toEqual(['first', 'second'])
     })

@@ -17,7 +17,7 @@ describe('a limit on whole runs', () => {
   it('is held from the first step to the end of the run, by a key from the input', () =>
     withApp(serialApp(), async ({ calls, start }) => {
       const runs = [await start('a1', 10), await start('a2', 10), await start('b1', 100)]
-      expect(await runs[1]!.graph()).toMatchObject({ status: 'running', waitingFor: 'per-key/a' })
+      expect(await runs[1]!.describe()).toMatchObject({ status: 'running', waitingFor: 'per-key/a' })
       await resultsOf(runs)
       expect(calls.labels.slice(0, 2)).toEqual(['a1', 'b1'])
       expect(calls.labels.filter((label) => label !== 'b1')).toEqual(['a1', 'a1', 'a2', 'a2'])

@@ -5,7 +5,7 @@ import { limitedApp, resultsOf, withApp } from './fixtures.js'
 
 describe('a priority', () => {
   it('decides which queued task gets a worker first', () =>
-    withApp(limitedApp([], { concurrency: 1 }), async ({ calls, start }) => {
+    withApp(limitedApp([], { concurrencyPerHost: 1 }), async ({ calls, start }) => {
       const runs = [await start('first', 2_000)]
       for (const priority of [5, undefined, 1, 4] as const) runs.push(await start(`${priority}`, 1, { priority }))
       await resultsOf(runs)
@@ -30,7 +30,7 @@ describe('a priority', () => {
       await cluster.clock.sleep(1_000)
       const priorities = []
       for await (const { id } of app.listRuns({ workflow: child }))
-        priorities.push((await app.getRun(child, id).graph()).priority)
+        priorities.push((await app.getRun(child, id).describe()).priority)
       expect(priorities).toEqual([2])
     }),
   )

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, fn, graph, limit, task } from '../../../../src/app/index.js'
+import { checkApp, fn, graph, limit, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
@@ -32,7 +32,7 @@ describe('a limit on a task', () => {
 
   it('keeps its rate when attempts have queued up for a busy worker', () =>
     withApp(
-      limitedApp(limit('pace', { rate: { count: 2, per: '1s' } }), { concurrency: 1 }),
+      limitedApp(limit('pace', { rate: { count: 2, per: '1s' } }), { concurrencyPerHost: 1 }),
       async ({ calls, start }) => {
         await resultsOf([await start('slow', 8_000), ...upTo(10).map((at) => start(`${at}`, 1))])
         expect(calls.startsPer(1_000)).toBe(2)
@@ -53,7 +53,7 @@ describe('a limit on a task', () => {
       const runs = []
       for (const at of upTo(4)) runs.push(await start(`${at}`, 1_500, { id: `r${at}`, fairnessKey: 'ann' }))
       await sleep(100)
-      expect((await runs[3]!.graph()).nodes[0]).toMatchObject({ status: 'waiting', waitingFor: 'per-key/ann' })
+      expect((await runs[3]!.describe()).steps[0]).toMatchObject({ status: 'waiting', waitingFor: 'per-key/ann' })
       expect(await limitsOf(cluster.db)).toMatchObject([
         { name: 'per-key', key: 'ann', holders: [{ run: 'job/r1' }], waiting: 3, next: { 0: { run: 'job/r2' } } },
       ])
@@ -128,9 +128,9 @@ describe('several limits on one step', () => {
     withApp(limitedApp([limit('all', { concurrency: 2 }), perKey]), async ({ calls, cluster, start, sleep }) => {
       const backlog = await Promise.all(upTo(20).map(() => start('large', 1_000, { fairnessKey: 'large' })))
       await sleep(100)
-      const startMs = cluster.clock.now()
+      const startMs = cluster.clock.nowMs()
       await resultsOf([start('small', 1, { fairnessKey: 'small' })])
-      expect(cluster.clock.now() - startMs).toBeLessThan(200)
+      expect(cluster.clock.nowMs() - startMs).toBeLessThan(200)
       await resultsOf(backlog)
       expect(calls.peak('large')).toBe(1)
     }))
@@ -156,7 +156,7 @@ it('an idle key leaves no rows', () =>
     },
     async ({ cluster, start, sleep }) => {
       await resultsOf(upTo(20).map((at) => start('', 20, { fairnessKey: `${at % 4}`.padEnd(256, 'ü') })))
-      expect((await check(cluster.db, 'test')).problems).toEqual([])
+      expect((await checkApp(cluster.db, 'test')).problems).toEqual([])
       await sleep(4 * 60_000)
       const rows = []
       for (const shard of shardsOf({ app: 'test', ...LIMITER }))

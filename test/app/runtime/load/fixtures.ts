@@ -117,8 +117,8 @@ export class LoadWorld {
     const { clock } = this.cluster
     const visits: Promise<Visit>[] = []
     while (!isOver()) {
-      const startMs = clock.now()
-      const ended = (code: string) => ({ code, latencyMs: clock.now() - startMs })
+      const startMs = clock.nowMs()
+      const ended = (code: string) => ({ code, latencyMs: clock.nowMs() - startMs })
       visits.push(
         visit(`user-${visits.length % USERS}`).then(
           () => ended('OK'),
@@ -131,8 +131,8 @@ export class LoadWorld {
   }
 
   after(ms: number): () => boolean {
-    const endMs = this.cluster.clock.now() + ms
-    return () => this.cluster.clock.now() >= endMs
+    const endMs = this.cluster.clock.nowMs() + ms
+    return () => this.cluster.clock.nowMs() >= endMs
   }
 
   /** Serves HTTP and sockets in a process, and returns the ways to visit it. */
@@ -190,7 +190,7 @@ export class LoadWorld {
         onClose: (isClean) => process.enter(() => session.onClose(isClean)),
       }
     }
-    const clock = { monotonicMs: this.cluster.clock.now, setTimer: this.cluster.clock.setTimer }
+    const clock = { monotonicMs: this.cluster.clock.nowMs, setTimer: this.cluster.clock.setTimer }
     const ports = { clock, random, openSocket: (protocols: string[]) => new MemorySocket(clock, protocols, accept) }
     const open = (user: string) =>
       createClient<{ expose: typeof exposures }>(ports, { token: () => user, timeout: TIMEOUT_MS })

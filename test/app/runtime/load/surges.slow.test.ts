@@ -16,7 +16,7 @@ const PATHS: Record<string, (world: LoadWorld) => (user: string) => Promise<unkn
   'HTTP of another process': (world) => world.serve(world.app as SimHost).http,
   'HTTP with idempotency keys'(world) {
     const { http } = world.serve()
-    return (user) => http(user, `at-${world.cluster.clock.now()}`, 'order-1')
+    return (user) => http(user, `at-${world.cluster.clock.nowMs()}`, 'order-1')
   },
   'HTTP to one entity'(world) {
     const { http } = world.serve()
@@ -51,7 +51,7 @@ it('lets pages retry only a small part of a surge', () =>
   new LoadWorld(WORK_MS).run(async (world) => {
     const { socket, traffic } = world.serve()
     // A call that follows a refused one to the same entity is sent again too, which is no retry.
-    const visit = (user: string) => socket(user, `at-${world.cluster.clock.now()}`)
+    const visit = (user: string) => socket(user, `at-${world.cluster.clock.nowMs()}`)
     const visits = await world.offer(3, visit, world.after(SURGE_MS))
     expect(traffic.calls / visits.length).toBeGreaterThan(1)
     expect(traffic.calls / visits.length).toBeLessThan(1.2)
@@ -67,7 +67,7 @@ it("retries the app's own calls within a budget", () =>
   new LoadWorld(WORK_MS).run(async (world) => {
     const { app, host, modules, cluster } = world
     const attempts = vi.spyOn(host.scheduler, 'call')
-    const visit = () => app.entity(modules.Account, `at-${cluster.clock.now()}`).visit()
+    const visit = () => app.entity(modules.Account, `at-${cluster.clock.nowMs()}`).visit()
     const visits = await world.offer(3, visit, world.after(SURGE_MS))
     expect(attempts.mock.calls.length / visits.length).toBeLessThan(5)
   }))
@@ -81,9 +81,9 @@ it("does not keep a visitor waiting behind the app's own call that was shed", ()
     const own = host.entity(modules.Account, 'ann').visit()
     while (shedding.mock.calls.length < 3) await cluster.clock.sleep(10)
     shedding.mockRestore()
-    const startMs = cluster.clock.now()
+    const startMs = cluster.clock.nowMs()
     await Promise.all([own, http('ann')])
-    expect(cluster.clock.now() - startMs).toBeLessThan(100)
+    expect(cluster.clock.nowMs() - startMs).toBeLessThan(100)
   }))
 
 const OWN_CALLS: [string, boolean, (app: App) => Promise<unknown>][] = [

@@ -64,7 +64,7 @@ it('the memory for view arguments is bounded, even after their watchers have lef
   scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {
       const list = app.entity('list', String(id)).withOptions({ timeout: 500 })
-      return take(1, list.watch({ view: ['items', 'x'.repeat(6_000)] }))
+      return take(1, list.watch(['items', 'x'.repeat(6_000)]))
     }
     for (const id of upTo(2)) await watch(id)
     expect(await errorOf(watch(3))).toMatch(/^OVERLOADED/)

@@ -5,7 +5,7 @@ import { convertArrayToReadableStream, MockLanguageModelV3 } from 'ai/test'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { graphWhen, hasStep, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, withHost } from './fixtures.js'
 
 const USAGE = {
   inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
@@ -59,7 +59,7 @@ it.each<[string, (options: ReturnType<typeof agentOptions>) => PromiseLike<strin
   const agent = workflow('agent', async (ctx) => answer(agentOptions(ctx, effects)))
   await withHost([agent], async ({ app, cluster, hosts }) => {
     const run = await app.start(agent, undefined)
-    await graphWhen(cluster, run, (graph) => graph.status === 'stuck' || hasStep('approve')(graph))
+    await descriptionWhen(cluster, run, (graph) => graph.status === 'stuck' || hasStep('approve')(graph))
     await hosts[0]!.restart()
     await run.signal('approve')
     expect(await run.result()).toBe(ANSWER.text)

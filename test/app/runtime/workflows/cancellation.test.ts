@@ -80,9 +80,9 @@ describe('a cancelled function', () => {
       },
       async ({ run, effects, hosts }) => {
         await run.cancel()
-        const texts = [await errorOf(run.result()), (await run.graph()).warnings?.join(), hosts[0]!.logs.join()]
+        const texts = [await errorOf(run.result()), (await run.describe()).warnings?.join(), hosts[0]!.logs.join()]
         for (const text of texts) expect(text).toMatch(/step note#2 did not run.*ctx.nonCancellable/)
-        expect([effects, (await run.graph()).status]).toEqual([[], 'cancelled'])
+        expect([effects, (await run.describe()).status]).toEqual([[], 'cancelled'])
       },
     ))
 
@@ -134,7 +134,7 @@ describe('ctx.race', () => {
       async ({ run, effects, pause }) => {
         expect(await run.result()).toBe('late')
         await pause(3_000)
-        const { status, warnings } = await run.graph()
+        const { status, warnings } = await run.describe()
         expect([status, warnings, effects]).toEqual(['completed', undefined, ['hold', 'release after race', 'undo']])
       },
     ),
@@ -169,7 +169,9 @@ describe('ctx.race', () => {
         ),
       async ({ run, pause, effects }) => {
         await pause(2_000)
-        expect((await run.graph()).warnings?.join()).toMatch(/charge lost a race, but had its effect.*note did not run/)
+        expect((await run.describe()).warnings?.join()).toMatch(
+          /charge lost a race, but had its effect.*note did not run/,
+        )
         expect(effects).toEqual([])
       },
     ))
@@ -232,7 +234,7 @@ describe('ctx.race', () => {
       async ({ run, effects, pause }) => {
         await run.restart('note')
         await pause(1_000)
-        const { status, warnings } = await run.graph()
+        const { status, warnings } = await run.describe()
         expect([status, warnings, effects]).toEqual(['completed', undefined, ['ship', 'ship']])
       },
     ))
@@ -319,12 +321,12 @@ describe('a return is final', () => {
       shipsDespite((ctx) => ctx.child(forever, undefined)),
       async ({ run, app, cluster }) => {
         await cluster.skip('5m')
-        const { status, nodes } = await run.graph()
-        const child = app.getRun(forever, nodes.flatMap(({ children }) => children?.open ?? [])[0]!)
+        const { status, steps } = await run.describe()
+        const child = app.getRun(forever, steps.flatMap(({ children }) => children?.open ?? [])[0]!)
         await child.signal('end', 'done')
         expect([status, await child.result()]).toEqual(['completed', 'done'])
         await cluster.clock.sleep('2m')
-        expect(await errorOf(run.graph())).toMatch(/^NOT_FOUND/)
+        expect(await errorOf(run.describe())).toMatch(/^NOT_FOUND/)
       },
       { retention: '10s' },
     ))

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { fn, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: unknown) => value)
 
@@ -22,7 +22,7 @@ const original: Part = (ctx) => Promise.all([ctx.run(echo, { a: 1, b: 2 }), ctx.
 /** Starts a run, deploys the new code while it waits, and lets it go on. */
 async function deployInMidRun({ app, cluster, hosts }: Scenario, modules: readonly object[]) {
   const run = await app.start('order')
-  await graphWhen(cluster, run, hasStep('go'))
+  await descriptionWhen(cluster, run, hasStep('go'))
   await hosts[0]!.restart({ modules: [...modules, echo] })
   await run.signal('go')
   return run
@@ -136,9 +136,9 @@ describe('a rollback in production', () => {
       async (scenario) => {
         const run = await deployInMidRun(scenario, [orderOf(async () => {})])
         await scenario.cluster.clock.sleep('2m')
-        expect((await run.graph()).nodes[0]).toMatchObject({ status: 'stuck', failure: { name: 'DivergenceError' } })
+        expect((await run.describe()).steps[0]).toMatchObject({ status: 'stuck', failure: { name: 'DivergenceError' } })
         await scenario.hosts[0]!.restart({ modules: [orderOf(original), echo] })
-        await graphWhen(scenario.cluster, run, ({ status }) => status !== 'stuck')
+        await descriptionWhen(scenario.cluster, run, ({ status }) => status !== 'stuck')
         expect(await run.result({ timeout: '2m' })).toBe('done')
       },
       PRODUCTION,
@@ -166,7 +166,7 @@ describe('raising the version of a function', () => {
   it('makes an open run wait for a host that has its version', () =>
     withHost([first, echo], async (scenario) => {
       const run = await scenario.app.start(first)
-      await graphWhen(scenario.cluster, run, hasStep('go'))
+      await descriptionWhen(scenario.cluster, run, hasStep('go'))
       await scenario.hosts[0]!.restart({ modules: [second, echo] })
       expect(await errorOf(run.signal('go'))).toMatch(/^UNAVAILABLE.*version 1/)
       await scenario.addHost([first, second])
@@ -184,7 +184,7 @@ describe('the tasks that open runs require', () => {
       await ctx.run(missing)
     })
     return withHost([order, echo], async ({ app, cluster }) => {
-      await graphWhen(cluster, await app.start(order), hasStep('missing'))
+      await descriptionWhen(cluster, await app.start(order), hasStep('missing'))
       const { requiredTasks } = await app.listRuns({ workflow: order }).counts()
       expect(requiredTasks).toEqual({ 'missing@1': 1, 'order()@1': 1, 'refund@1': 1 })
     })

@@ -27,7 +27,7 @@ describe('a run that is cancelled while no host has its function', () => {
   it('runs its finally block once one has', () =>
     withHost([ownerOf(visit), Wallet], async (scenario) => {
       const run = await cancelWithoutWorker(scenario)
-      expect(await run.graph()).toMatchObject({ status: 'stuck', endingAs: 'cancelled' })
+      expect(await run.describe()).toMatchObject({ status: 'stuck', endingAs: 'cancelled' })
       await scenario.addHost([workerOf(visit)])
       expect(await errorOf(run.result())).toMatch(/was cancelled$/)
       expect(await scenario.app.entity(Wallet, 'deposit').query('cents')).toBe(5)
@@ -93,7 +93,7 @@ it('simulate() prints the warnings of runs', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })
   await cluster.run(async () => {
     const app = await cluster.host({ name: 'test', modules: [holds] })
-    await errorOf(app.invoke(holds, undefined, { id: 'a', signal: { name: 'unread' } }))
+    await errorOf(app.invoke(holds, undefined, { id: 'a', withSignal: { name: 'unread' } }))
   })
   expect(warn.mock.calls.join()).toMatch(/holds\/a: the step release did not run.*1 unread signal/)
 })

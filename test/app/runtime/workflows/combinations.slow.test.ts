@@ -12,7 +12,7 @@ import {
 } from '../../../../src/app/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { KiB, textOf, valueRows } from '../graphs/large-fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, Wallet, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, Wallet, withHost } from './fixtures.js'
 import { intentRows, transfer, transferred } from './transaction-fixtures.js'
 
 const ONE_SHARD = { shards: 1 }
@@ -174,7 +174,7 @@ describe('a child', () => {
         const run = await app.start(root)
         await run.result()
         await cluster.clock.sleep('2m')
-        expect(await errorOf(run.graph())).toMatch(/^NOT_FOUND/)
+        expect(await errorOf(run.describe())).toMatch(/^NOT_FOUND/)
         expect((await app.getRun(child, childId).result()).length).toBe(300 * KiB)
         await cluster.clock.sleep('2m')
         expect((await valueRows(cluster.db)).filter((key) => key.includes(',heads,'))).toEqual([])
@@ -194,9 +194,9 @@ describe('a child', () => {
     return withHost([parent, child, slow], async ({ app, cluster }) => {
       sleep = (ms) => cluster.clock.sleep(ms)
       const run = await app.start(parent)
-      const { stuckOn } = await graphWhen(cluster, run, ({ status }) => status === 'stuck')
+      const { stuckOn } = await descriptionWhen(cluster, run, ({ status }) => status === 'stuck')
       await app.getRun(child, stuckOn!.id).complete('slow')
-      await graphWhen(cluster, run, hasStep('go'))
+      await descriptionWhen(cluster, run, hasStep('go'))
       await sleep(60_000)
       expect((await run.history()).filter(({ type }) => type === 'discarded')).toHaveLength(1)
       await run.signal('go')

@@ -86,7 +86,7 @@ it('writes the result of a step once, and still shows it in the graph and the hi
     const run = await app.start(letters)
     expect(await run.result()).toBe(4_000)
     const rows = await take(99, cluster.db.scan({ prefix: [['$app', 'test', 'letters', 0]] }))
-    for (const source of [rows, await run.graph(), await run.history()])
+    for (const source of [rows, await run.describe(), await run.history()])
       expect(JSON.stringify(source).match(/a{2000}|b{2000}/g)).toHaveLength(2)
   })
 })

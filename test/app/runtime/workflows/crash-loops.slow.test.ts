@@ -34,7 +34,7 @@ describe('a workflow function that crashes its host outside its steps', () => {
       }
 
       expect(crashes).toBeLessThanOrEqual(CRASHES_MAX)
-      expect(await (await started).graph()).toMatchObject({ status: 'stuck' })
+      expect(await (await started).describe()).toMatchObject({ status: 'stuck' })
     })
   })
 })

@@ -63,9 +63,9 @@ it('only a step name that does not fit is escaped', () => {
   return withHost([quote], async ({ app }) => {
     const run = await app.start(quote)
     await run.result()
-    const { nodes } = await run.graph()
+    const { steps } = await run.describe()
     const escaped = '%232 pencil#90dca802a30efa9ec1c3328056d6be62'
-    expect(nodes.map(({ name }) => name)).toEqual(expect.arrayContaining([...plain, escaped, `${escaped}#2`]))
+    expect(steps.map(({ name }) => name)).toEqual(expect.arrayContaining([...plain, escaped, `${escaped}#2`]))
   })
 })
 

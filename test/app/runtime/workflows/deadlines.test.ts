@@ -29,7 +29,7 @@ expensive(it).each<[string, object]>([
   await withHost([flow, Alarm], async ({ app, cluster }) => {
     const dues: Due[] = [new Date(app.nowMs() + 4_000), new Date(0), -79_200_000, '-1h']
     const runs = await Promise.all(dues.map((due) => app.start('flow', due)))
-    const statuses = () => Promise.all(runs.map(async (run) => (await run.graph()).status))
+    const statuses = () => Promise.all(runs.map(async (run) => (await run.describe()).status))
     await cluster.clock.sleep('3s')
     expect(await statuses()).toEqual(['running', 'completed', 'completed', 'completed'])
     await cluster.clock.sleep('2s')

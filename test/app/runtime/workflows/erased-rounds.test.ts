@@ -3,7 +3,7 @@ import { type Run, workflow } from '../../../../src/app/index.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { expensive } from '../../../support/cases.js'
-import { graphWhen, hasStep, keysUnder, PRODUCTION, type Scenario, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, keysUnder, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const JOURNALS = keys.index({ app: 'test', type: 'loop', number: 0 }, 'journal')
 
@@ -34,7 +34,7 @@ function beforeJournalScan(action: () => Promise<void>): void {
 async function startOvertakingRun({ app, cluster }: Scenario): Promise<Loop> {
   const run = await app.start(loop, 0)
   const reachRound = (round: number) =>
-    graphWhen(cluster, run, (graph) => (graph.round ?? 0) === round && hasStep('next')(graph))
+    descriptionWhen(cluster, run, (description) => (description.round ?? 0) === round && hasStep('next')(description))
   await reachRound(0)
   const [firstRow] = await keysUnder(cluster, JOURNALS)
   beforeJournalScan(async () => {
@@ -53,8 +53,8 @@ async function resultInJournal(run: Loop): Promise<unknown> {
 }
 
 async function resultInGraph(run: Loop): Promise<unknown> {
-  const { nodes } = await run.graph()
-  return nodes.find(({ name }) => name === 'work')?.value
+  const { steps } = await run.describe()
+  return steps.find(({ name }) => name === 'work')?.value
 }
 
 async function roundAfterRestart(run: Loop): Promise<unknown> {

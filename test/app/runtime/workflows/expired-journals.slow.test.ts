@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf } from '../entities/fixtures.js'
-import { graphWhen, hasStep, keysUnder, PRODUCTION, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, keysUnder, PRODUCTION, withHost } from './fixtures.js'
 
 const JOURNALS = keys.index({ app: 'test', type: 'long', number: 0 }, 'journal')
 
@@ -31,7 +31,7 @@ describe('while retention erases a long run', () => {
     whileBeingErased(async (run) => {
       expect(await errorOf(run.journal())).toMatch(/^NOT_FOUND/)
       expect(await errorOf(run.restart())).toMatch(/^NOT_FOUND/)
-      expect(await run.graph()).toMatchObject({ status: 'completed' })
+      expect(await run.describe()).toMatchObject({ status: 'completed' })
     }))
 })
 
@@ -40,7 +40,7 @@ it('a missing journal row of an open run is reported as lost', () =>
     [long],
     async ({ app, cluster }) => {
       const run: Run = await app.start('long', 1)
-      await graphWhen(cluster, run, hasStep('end'))
+      await descriptionWhen(cluster, run, hasStep('end'))
       const [key] = await keysUnder(cluster, JOURNALS)
       const row = await cluster.db.get(key!)
       await cluster.db.delete(key!)

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/app/index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
 
 /** Returns a step body that fails permanently until `heal` is called. */
 function breakable() {
@@ -170,7 +170,7 @@ describe('an error in the code of a function', () => {
       async ({ app, hosts }) => {
         const run = await app.start('order')
         expect(await errorOf(run.result({ timeout: '10m' }))).toMatch(/^STUCK.*function of .* TypeError: a bug/)
-        expect((await run.graph()).nodes[0]).toMatchObject({ failures: 10, failure: { name: 'TypeError' } })
+        expect((await run.describe()).steps[0]).toMatchObject({ failures: 10, failure: { name: 'TypeError' } })
         await hosts[0]!.restart({ modules: [version(false), Wallet] })
         await run.retry()
         expect([await run.result(), await app.entity(Wallet, 'ann').query('cents')]).toEqual([5, 5])
@@ -286,7 +286,7 @@ describe('compensations', () => {
     })
     return withHost([order, Wallet], async ({ app, cluster, hosts }) => {
       const run = await app.start(order)
-      await graphWhen(cluster, run, hasStep('never'))
+      await descriptionWhen(cluster, run, hasStep('never'))
       await hosts[0]!.restart({ modules: [graph('order', () => {}), Wallet] })
       await run.cancel()
       expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED.*finally blocks.*cleanupTimeout/)

@@ -1,4 +1,4 @@
-import { entity, RejectedError, type Run, type RunGraph } from '../../../../src/app/index.js'
+import { entity, RejectedError, type Run, type RunDescription } from '../../../../src/app/index.js'
 import { TASK_BRAND } from '../../../../src/app/model/entity/definition.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/api/task.js'
@@ -54,7 +54,7 @@ export const PRODUCTION: Options = { checkReplay: false }
 
 /** Lists a run's steps as `name status`. */
 export async function stepsOf(run: Run<unknown, never>): Promise<string[]> {
-  return (await run.graph()).nodes.map(({ name, status }) => `${name} ${status}`)
+  return (await run.describe()).steps.map(({ name, status }) => `${name} ${status}`)
 }
 
 /** The part of a function with which a host only owns its runs. */
@@ -69,20 +69,20 @@ export function workerOf(definition: object): object {
 }
 
 /** Waits on virtual time until the run's graph satisfies the condition, and returns that graph. */
-export async function graphWhen(
+export async function descriptionWhen(
   { clock }: Scenario['cluster'],
   run: Run<unknown, never>,
-  condition: (graph: RunGraph) => boolean,
-): Promise<RunGraph> {
+  condition: (description: RunDescription) => boolean,
+): Promise<RunDescription> {
   for (let delayMs = 10; ; delayMs = Math.min(2 * delayMs, 5_000)) {
-    const graph = await run.graph()
-    if (condition(graph)) return graph
+    const description = await run.describe()
+    if (condition(description)) return description
     await clock.sleep(delayMs)
   }
 }
 
-export function hasStep(name: string, status?: string): (graph: RunGraph) => boolean {
-  return ({ nodes }) => nodes.some((node) => node.name === name && node.status === (status ?? node.status))
+export function hasStep(name: string, status?: string): (description: RunDescription) => boolean {
+  return ({ steps }) => steps.some((step) => step.name === name && step.status === (status ?? step.status))
 }
 
 /** Returns the keys of the rows under a prefix. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, graph, task, workflow } from '../../../../src/app/index.js'
+import { checkApp, graph, task, workflow } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { type EntityTypeRow, keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
@@ -29,7 +29,7 @@ describe.each([
     withHost([nap], async (scenario) => {
       await storeRuns(scenario, marker)
       const run = scenario.app.getRun(nap, 'open')
-      const methods = ['result', 'cancel', 'terminate', 'retry', 'restart', 'graph', 'history', 'journal'] as const
+      const methods = ['result', 'cancel', 'terminate', 'retry', 'restart', 'describe', 'history', 'journal'] as const
       const others = [run.signal('go'), take(1, run.output()), scenario.app.start(nap, 1, { id: 'open' })]
       const errors = await Promise.all([...methods.map((method) => run[method]()), ...others].map(errorOf))
       for (const error of errors) expect(error).toMatch(refusal)
@@ -46,7 +46,7 @@ describe.each([
       await cluster.clock.sleep('150s')
       expect(await take(9, app.listRuns({ workflow: nap }))).toMatchObject([{ id: 'open' }, { id: 'done' }])
       expect(await rows()).toEqual(before)
-      expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/nap\/open is stored in format/)
+      expect((await checkApp(cluster.db, 'test')).warnings.join()).toMatch(/nap\/open is stored in format/)
     }))
 })
 

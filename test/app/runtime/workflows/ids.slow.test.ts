@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity, fn, graph, type IdReuse, NonRetryableError, type Run, workflow } from '../../../../src/app/index.js'
-import { graphWhen, hasStep, Wallet, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, Wallet, withHost } from './fixtures.js'
 
 const id = 'ann'
 const codeOf = (error: { code: string }) => error.code
@@ -15,7 +15,7 @@ const job = workflow('job', { shards: 1, retention: '1m' }, async (ctx, input: s
   await ctx.call(Wallet, id).add(1)
   return { input: input.slice(0, 10), key }
 })
-const AGAIN = { id, reuseId: 'ifEnded', signal: { name: 'end' } } as const
+const AGAIN = { id, reuseId: 'ifEnded', withSignal: { name: 'end' } } as const
 
 const ENDINGS = {
   completed: (run: Run) => run.signal('end'),
@@ -66,7 +66,7 @@ describe('a start with reuseId', () => {
 
   it('starts nothing for a signal that the ended run has received', () =>
     withHost([job, Wallet], async ({ app }) => {
-      const options = { ...AGAIN, signal: { name: 'end', idempotencyKey: 'click' } }
+      const options = { ...AGAIN, withSignal: { name: 'end', idempotencyKey: 'click' } }
       expect(await app.invoke(job, 'a', options)).toEqual(await app.invoke(job, 'a', options))
     }))
 
@@ -74,7 +74,7 @@ describe('a start with reuseId', () => {
     withHost([job, Wallet], async ({ app }) => {
       const first = await app.invoke(job, 'first', AGAIN)
       const signal = { name: 'end', data: 'x'.repeat(200_000) }
-      await expect(app.start(job, 'second', { ...AGAIN, signal })).rejects.toThrow('TOO_MANY_SIGNALS')
+      await expect(app.start(job, 'second', { ...AGAIN, withSignal: signal })).rejects.toThrow('TOO_MANY_SIGNALS')
       expect(await app.getRun(job, id).result()).toEqual(first)
     }))
 
@@ -86,13 +86,15 @@ describe('a start with reuseId', () => {
       }
       expect(await app.entity(Wallet, id).query('cents')).toBe(8)
       await cluster.clock.sleep('4m')
-      await expect(app.getRun(job, id).graph()).rejects.toThrow('NOT_FOUND')
+      await expect(app.getRun(job, id).describe()).rejects.toThrow('NOT_FOUND')
     }))
 
   it('can come from an entity', () => {
     const model = { initialState: () => ({}), events: {} }
     const Button = entity('button', model, {
-      commands: { press: (ctx) => ctx.send(job, id).start('pressed', { reuseId: 'ifEnded', signal: AGAIN.signal }) },
+      commands: {
+        press: (ctx) => ctx.send(job, id).start('pressed', { reuseId: 'ifEnded', withSignal: AGAIN.withSignal }),
+      },
     })
     return withHost([job, Wallet, Button], async ({ app, cluster }) => {
       await app.invoke(job, 'first', AGAIN)
@@ -125,7 +127,7 @@ describe('a failed run', () => {
 
   it('repeats work that was not undone only if forced', () =>
     withHost([job, Wallet], async ({ app }) => {
-      const run = await app.start(job, 'a', { id, signal: { name: 'end', data: 'fail' } })
+      const run = await app.start(job, 'a', { id, withSignal: { name: 'end', data: 'fail' } })
       await expect(run.result()).rejects.toThrow('FAILED')
       await expect(run.retry()).rejects.toThrow(/would repeat work.*force/)
       await run.restart({ force: true })
@@ -146,7 +148,7 @@ describe('a child with an id', () => {
       await app.getRun(job, id).signal('end', 'fail')
       await expect(run.result()).rejects.toThrow('STUCK')
       await run.retry('job', { force: true })
-      await graphWhen(cluster, app.getRun(job, id), ({ status }) => status === 'running')
+      await descriptionWhen(cluster, app.getRun(job, id), ({ status }) => status === 'running')
       await app.getRun(job, id).signal('end')
       expect(await run.result()).toMatchObject({ input: 'child' })
     }),
@@ -155,7 +157,7 @@ describe('a child with an id', () => {
   it('is cancelled with its parent', () =>
     withHost([parent, job, Wallet], async ({ app, cluster }) => {
       const run = await app.start(parent)
-      await graphWhen(cluster, run, hasStep('job'))
+      await descriptionWhen(cluster, run, hasStep('job'))
       await run.cancel()
       await expect(app.getRun(job, id).result()).rejects.toThrow('CANCELLED')
     }))
@@ -172,7 +174,7 @@ describe('a child with an id', () => {
       const other = await app.start(job, 'other', { id })
       await Promise.all([app.start(hasty, undefined, { id }), app.getRun(hasty, id).terminate()])
       await cluster.clock.sleep('1s')
-      expect((await other.graph()).status).toBe('running')
+      expect((await other.describe()).status).toBe('running')
     })
   })
 })

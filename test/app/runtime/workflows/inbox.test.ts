@@ -51,7 +51,7 @@ describe('signals', () => {
         await run.signal('pay')
         await run.signal('add', 4)
         expect(await run.result()).toEqual([1, 2, 3])
-        expect((await run.graph()).unreadSignals).toEqual([{ name: 'add', value: 4 }])
+        expect((await run.describe()).unreadSignals).toEqual([{ name: 'add', value: 4 }])
       },
     ),
   )
@@ -164,7 +164,7 @@ describe('a handler', () => {
         await run.signal('close')
         await pause(2_000)
         expect(effects.join()).toBe('start 1,end 1,start 2,end 2,start 3,end 3')
-        expect((await run.graph()).status).toBe('completed')
+        expect((await run.describe()).status).toBe('completed')
       },
     ))
 

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import { workflow } from '../../../../src/app/index.js'
 import type { EntityKey } from '../../../../src/app/model/entity/rows.js'
-import { graphOf } from '../../../../src/app/model/workflow/views/run-views.js'
+import { describeRun } from '../../../../src/app/model/workflow/views/run-views.js'
 import { readRecentOutput } from '../../../../src/app/runtime/storage/inspect/output.js'
 import { readRun } from '../../../../src/app/runtime/storage/inspect/runs.js'
 import { readStepPage } from '../../../../src/app/runtime/storage/inspect/step-pages.js'
 import { expensive } from '../../../support/cases.js'
-import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
 const key: EntityKey = { shard: { app: 'test', type: 'order', number: 0 }, id: 'a' }
 
@@ -22,11 +22,15 @@ expensive(it).each([1, 7])(
     return withHost(
       [order],
       async ({ app, cluster }) => {
-        await graphWhen(cluster, await app.start(order, undefined, { id: 'a' }), hasStep('paid'))
+        await descriptionWhen(cluster, await app.start(order, undefined, { id: 'a' }), hasStep('paid'))
         const run = await readRun(cluster.db, key)
         const pages: string[][] = []
         for (let end = Number.POSITIVE_INFINITY; end > 0; ) {
-          const { steps, from } = await readStepPage(cluster.db, { key, run, graph: graphOf('order', 'a', run) }, end)
+          const { steps, from } = await readStepPage(
+            cluster.db,
+            { key, run, description: describeRun('order', 'a', run) },
+            end,
+          )
           pages.unshift(steps.map(({ name }) => name))
           end = from
         }
@@ -48,7 +52,7 @@ it('a page leaves out the steps that a restart has withdrawn', () => {
     await app.getRun(order, 'a').restart('b')
     await app.getRun(order, 'a').result()
     const run = await readRun(cluster.db, key)
-    const { steps } = await readStepPage(cluster.db, { key, run, graph: graphOf('order', 'a', run) })
+    const { steps } = await readStepPage(cluster.db, { key, run, description: describeRun('order', 'a', run) })
     expect(steps.map(({ name, value }) => `${name} ${value}`)).toEqual(['a 1', 'b 4', 'c 5'])
   })
 })

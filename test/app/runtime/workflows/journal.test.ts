@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { check, NonRetryableError, workflow } from '../../../../src/app/index.js'
+import { checkApp, NonRetryableError, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, keysUnder, Wallet, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, keysUnder, Wallet, withHost } from './fixtures.js'
 
 const journalOf = (type: string) => keys.index({ app: 'test', type, number: 0 }, 'journal')
 
@@ -105,11 +105,11 @@ describe('a journal', () => {
   ])('that has lost one of its %s is reported by check, and makes its run stuck', (kind, problem, error) =>
     withHost([pair], async ({ app, cluster }) => {
       const run = await app.start(pair, 8)
-      await graphWhen(cluster, run, hasStep('go'))
+      await descriptionWhen(cluster, run, hasStep('go'))
       const key = (await keysUnder(cluster, journalOf('pair'))).find((each) => each.at(-2) === kind)!
       const value = await cluster.db.get(key)
       await cluster.db.delete(key)
-      expect((await check(cluster.db, 'test')).problems).toEqual([expect.stringMatching(problem)])
+      expect((await checkApp(cluster.db, 'test')).problems).toEqual([expect.stringMatching(problem)])
       await run.signal('go')
       expect(await errorOf(run.result())).toMatch(error)
       await cluster.db.put(key, value, { codec: 'msgpack' })
@@ -120,7 +120,7 @@ describe('a journal', () => {
     withHost([pair], async ({ cluster }) => {
       const key = [...journalOf('pair'), 'gone', 1, 0, 'entries', 0]
       await cluster.db.put(key, [], { codec: 'msgpack' })
-      expect((await check(cluster.db, 'test')).problems).toEqual(['pair/gone: it has a journal, but no log'])
+      expect((await checkApp(cluster.db, 'test')).problems).toEqual(['pair/gone: it has a journal, but no log'])
       await cluster.db.delete(key)
     }))
 })

@@ -49,7 +49,7 @@ it.each<[string, (app: App) => Promise<unknown>]>([
   ['app.start', (app) => app.start(job, 'wait', { labels })],
   ['app.start, and still busy', (app) => app.start(job, 'work', { labels })],
   ['a start with a large input', (app) => app.start(job, 'x'.repeat(600_000), { labels })],
-  ['app.invoke with a signal', (app) => app.invoke('job', 'wait', { id: 'a', labels, signal: { name: 'go' } })],
+  ['app.invoke with a signal', (app) => app.invoke('job', 'wait', { id: 'a', labels, withSignal: { name: 'go' } })],
   ['continueAsNew', (app) => app.start(job, 'continue', { labels })],
   ['a parent', (app) => app.start(parent, 'child', { labels })],
   ['a parent that replaces a label', (app) => app.start(parent, 'more', { labels: { ...labels, plan: 'free' } })],
@@ -70,7 +70,7 @@ it.each<[string, (app: App) => Promise<unknown>]>([
   [
     'the reuse of an id',
     async (app) => {
-      await app.invoke(job, 'wait', { id: 'a', labels: { tenant: 'acme' }, signal: { name: 'go' } })
+      await app.invoke(job, 'wait', { id: 'a', labels: { tenant: 'acme' }, withSignal: { name: 'go' } })
       await app.start(job, 'wait', { id: 'a', labels, reuseId: 'ifEnded' })
     },
   ],
@@ -81,7 +81,7 @@ it.each<[string, (app: App) => Promise<unknown>]>([
     await cluster.clock.sleep(2_000)
     const ids = await idsOf(app, { labels })
     expect(ids).toHaveLength(1)
-    expect((await app.getRun(job, ids[0]!).graph()).labels).toEqual(labels)
+    expect((await app.getRun(job, ids[0]!).describe()).labels).toEqual(labels)
   }),
 )
 
@@ -97,7 +97,7 @@ it.each(['retry', 'cancel', 'terminate'] as const)('applies %s only to the runs 
 
 it('deletes the index entries with their run', () =>
   scenario({ modules: [job] }, async ({ app, cluster }) => {
-    await app.invoke(job, 'wait', { id: 'a', labels, signal: { name: 'go' } })
+    await app.invoke(job, 'wait', { id: 'a', labels, withSignal: { name: 'go' } })
     const stored = async () =>
       JSON.stringify((await take(100, cluster.db.scan({ prefix: [['$app', 'test', 'job', 0]] }))).map(({ key }) => key))
     expect(await stored()).toContain('acme')

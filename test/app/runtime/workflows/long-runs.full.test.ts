@@ -61,8 +61,8 @@ describe('a round', () => {
         for await (const { key, value } of cluster.db.scan<Uint8Array>({ prefix, raw: true }))
           if ((key as RowKey).at(-1) === 'state') snapshots.push(value.length)
         expect(Math.max(...snapshots)).toBeLessThan(1.1 * snapshots.at(-1)!)
-        const { nodes } = await run.graph()
-        expect([nodes.length, nodes[1]!.name, nodes[1]!.inputs, nodes.at(-1)!.value]).toEqual([
+        const { steps } = await run.describe()
+        expect([steps.length, steps[1]!.name, steps[1]!.inputs, steps.at(-1)!.value]).toEqual([
           1_001,
           'step#101',
           [],

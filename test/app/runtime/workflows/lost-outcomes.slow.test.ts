@@ -22,7 +22,7 @@ describe('a signal that comes after its wait has lost a race', () => {
       await cluster.clock.sleep('3s')
       await started.signal('go', 'second')
       const result = await started.result()
-      const { warnings = [] } = await started.graph()
+      const { warnings = [] } = await started.describe()
       check({ result, warnings })
     })
   }
@@ -89,7 +89,7 @@ describe('a signal that comes after its wait has lost a race', () => {
     return withHost([returns], async ({ app, cluster }) => {
       await app.start(returns, 'first run', { id: 'a' })
       await cluster.clock.sleep('5s')
-      await app.start(returns, 'successor', { id: 'a', reuseId: 'ifEnded', signal: { name: 'go', data: 1 } })
+      await app.start(returns, 'successor', { id: 'a', reuseId: 'ifEnded', withSignal: { name: 'go', data: 1 } })
       await cluster.clock.sleep('30s')
       expect(await app.getRun(returns, 'a').result()).toBe('first run')
     })

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type RunCounts, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { recordBlockedJob } from '../../../../src/app/runtime/drivers/runs/blocked-jobs.js'
 import { errorOf, take } from '../entities/fixtures.js'
-import { graphWhen, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
+import { descriptionWhen, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext<number>, n: number) => unknown
 
@@ -68,7 +68,7 @@ describe('a run that new code cannot replay', () => {
       const run = scenario.app.getRun(original, 's0')
       await deploy(scenario, renamed)
       await run.retry()
-      await graphWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
+      await descriptionWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
       expect(await countsOf(scenario)).toMatchObject({ diverged: 1 })
     }))
 
@@ -96,21 +96,21 @@ describe('a run that new code cannot replay', () => {
       const run = await scenario.app.start(parent)
       await scenario.cluster.clock.sleep('1s')
       await deploy(scenario, parent, renamed)
-      const { stuckOn } = await graphWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
+      const { stuckOn } = await descriptionWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
       expect(stuckOn?.error).toContain('has diverged')
       await deploy(scenario, parent, original)
-      await graphWhen(scenario.cluster, run, ({ status }) => status === 'running')
+      await descriptionWhen(scenario.cluster, run, ({ status }) => status === 'running')
     })
   })
 
   it('is not replayed again after its replay has blocked a host, until it is retried', () =>
     withRuns(1, original, async (scenario) => {
       const run = scenario.app.getRun(original, 's0')
-      const name = `replay 0 of subscription/s0/${(await run.graph()).startedAt}.0.1`
+      const name = `replay 0 of subscription/s0/${(await run.describe()).startedAt}.0.1`
       const blocked = { name, host: 'h', maxAttempts: 1, durationMs: 9_000, error: 'it has blocked its host' }
       await recordBlockedJob(scenario.cluster.db, 'test', blocked)
       await deploy(scenario, original)
-      expect((await run.graph()).stuckOn?.error).toBe(blocked.error)
+      expect((await run.describe()).stuckOn?.error).toBe(blocked.error)
       await run.retry()
       await scenario.cluster.clock.sleep('1s')
       expect(await deploy(scenario, original)).toMatchObject({ running: 1, diverged: 0 })
@@ -130,15 +130,18 @@ describe('a run that has thrown on bad code', () => {
   const untilStuck = async ({ app, cluster }: Scenario) => {
     const run = app.getRun(buggy, 's0')
     await run.signal('go')
-    return { run, graph: await graphWhen(cluster, run, ({ status }) => status === 'stuck') }
+    return { run, description: await descriptionWhen(cluster, run, ({ status }) => status === 'stuck') }
   }
 
   it('gets one more attempt from each change of code, and goes on with good code', () =>
     withRuns(1, buggy, async (scenario) => {
-      const { run, graph } = await untilStuck(scenario)
+      const { run, description } = await untilStuck(scenario)
       await deploy(scenario, buggy)
       await scenario.cluster.clock.sleep('1s')
-      expect((await run.graph()).nodes[0]).toMatchObject({ status: 'stuck', failures: graph.nodes[0]!.failures + 1 })
+      expect((await run.describe()).steps[0]).toMatchObject({
+        status: 'stuck',
+        failures: description.steps[0]!.failures + 1,
+      })
       await deploy(
         scenario,
         subscriptionOf(() => {}),
@@ -243,9 +246,9 @@ describe('the check of many runs', () => {
         await clock.sleep('30s')
         await worker.restart({ modules: [workerOf(counting('rebate'))] })
         while (replays.length === 0) await clock.sleep(5)
-        const startedMs = clock.now()
+        const startedMs = clock.nowMs()
         while (replays.length < 150) await clock.sleep(5)
-        expect(clock.now() - startedMs).toBeGreaterThan(140)
+        expect(clock.nowMs() - startedMs).toBeGreaterThan(140)
         scenario.hosts[0]!.crash()
         await scenario.hosts[0]!.restart()
         expect(await onceChecked(scenario)).toMatchObject({ diverged: count / 10 })

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type Run, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { errorOf } from '../entities/fixtures.js'
-import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
+import { descriptionWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => unknown
 type Signals = readonly (readonly [name: string, data?: unknown])[]
@@ -29,7 +29,7 @@ function withQueued(plan: object, signals: Signals, body: (run: Run) => Promise<
     const run = await app.start('plan')
     await clock.sleep('500ms')
     await Promise.all(signals.map(([name, data]) => run.signal(name, data)))
-    await graphWhen(cluster, run, hasStep('after'))
+    await descriptionWhen(cluster, run, hasStep('after'))
     await hosts[0]!.restart()
     await body(run)
   }
@@ -65,7 +65,7 @@ describe('a handler gets a signal before onSignal returns', () => {
 
   it('if it came with the start', () =>
     withHost([planOf(() => {}, collect('pause'))], async ({ app }) => {
-      const run = await app.start('plan', false, { signal: { name: 'pause' } })
+      const run = await app.start('plan', false, { withSignal: { name: 'pause' } })
       expect(await run.result(WAIT)).toEqual(['pause'])
     }))
 
@@ -77,7 +77,7 @@ describe('a handler gets a signal before onSignal returns', () => {
       return names[0]!.toUpperCase()
     })
     return withHost([plan], async ({ app }) => {
-      expect(await app.invoke(plan, undefined, { signal: { name: 'name', data: 'ann' } })).toBe('ANN')
+      expect(await app.invoke(plan, undefined, { withSignal: { name: 'name', data: 'ann' } })).toBe('ANN')
     })
   })
 })
@@ -128,7 +128,7 @@ describe('queued signals', () => {
 
   it('are shown as steps', () =>
     withQueued(toggled, [['pause', 'holiday']], async (run) => {
-      expect((await run.graph()).nodes).toContainEqual(expect.objectContaining({ name: 'pause', value: 'holiday' }))
+      expect((await run.describe()).steps).toContainEqual(expect.objectContaining({ name: 'pause', value: 'holiday' }))
     }))
 
   it('are received again after a restart from a later step', () =>
@@ -148,8 +148,8 @@ describe('queued signals', () => {
     })
     return withHost([ownerOf(auction)], async ({ app, cluster, addHost }) => {
       const worker = await addHost([workerOf(auction)])
-      const run = await app.start(auction, undefined, { signal: { name: 'bid', data: 'early' } })
-      await graphWhen(cluster, run, hasStep('close'))
+      const run = await app.start(auction, undefined, { withSignal: { name: 'bid', data: 'early' } })
+      await descriptionWhen(cluster, run, hasStep('close'))
       await worker.close()
       await cluster.clock.sleep('5s')
       await run.signal('bid', 'late')
@@ -169,7 +169,7 @@ describe('queued signals', () => {
       const items: unknown[] = []
     })
     return withHost([plan], async ({ app }) => {
-      const error = await errorOf(app.invoke(plan, undefined, { signal: { name: 'item' } }))
+      const error = await errorOf(app.invoke(plan, undefined, { withSignal: { name: 'item' } }))
       expect(error).toMatch(/^STUCK.*declare its variables first/)
     })
   })

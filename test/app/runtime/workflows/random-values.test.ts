@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { expensive } from '../../../support/cases.js'
-import { graphWhen, hasStep, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, withHost } from './fixtures.js'
 
 it('pays the order that it has created before a restart', async () => {
   const order = workflow('order', async (ctx) => {
@@ -15,7 +15,7 @@ it('pays the order that it has created before a restart', async () => {
   })
   await withHost([order], async ({ app, cluster, hosts }) => {
     const run = await app.start(order, undefined)
-    await graphWhen(cluster, run, hasStep('pay'))
+    await descriptionWhen(cluster, run, hasStep('pay'))
     await hosts[0]!.restart()
     await run.signal('pay')
     const { created, paid } = await run.result()

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { NonRetryableError, type StepOutcome, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
+import { descriptionWhen, hasStep, ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
 
 interface Recovery extends Scenario {
   /** The steps whose bodies have started, as `step@worker`. */
@@ -23,15 +23,15 @@ type Handler = (
 function withRoles(
   handler: Handler,
   body: (recovery: Recovery) => Promise<void>,
-  options: Parameters<typeof withHost>[2] & { concurrency?: number; modules?: object[] } = {},
+  options: Parameters<typeof withHost>[2] & { concurrencyPerHost?: number; modules?: object[] } = {},
 ): Promise<void> {
-  const { concurrency = 10, modules = [], ...hostOptions } = options
+  const { concurrencyPerHost = 10, modules = [], ...hostOptions } = options
   const run = (scenario: Scenario) => {
     const { cluster, addHost } = scenario
     const started: string[] = []
     const calls: Record<string, number> = {}
     const define = (worker: string) =>
-      workflow('job', { cleanupTimeout: '40s', shards: 1, concurrency }, (ctx) => {
+      workflow('job', { cleanupTimeout: '40s', shards: 1, concurrencyPerHost }, (ctx) => {
         calls[worker] = (calls[worker] ?? 0) + 1
         return handler(ctx, (step, ms) =>
           ctx.step(step, async () => {
@@ -100,7 +100,7 @@ describe('a function whose worker', () => {
         first.resume()
         expect(await run.result({ timeout: '2m' })).toEqual(result)
         expect(started.filter((step) => step.startsWith('c'))).toEqual(['c@second'])
-        expect((await run.graph()).nodes.find(({ name }) => name === 'b')).toMatchObject({ hasLateResult: true })
+        expect((await run.describe()).steps.find(({ name }) => name === 'b')).toMatchObject({ hasLateResult: true })
       },
     ),
   )
@@ -144,7 +144,7 @@ describe('a function that throws while one of its inline steps runs', () => {
       async ({ app, cluster, addOwner, addWorker, started }) => {
         await addOwner()
         await addWorker('only')
-        await graphWhen(cluster, await app.start('job'), ({ status }) => status === 'stuck')
+        await descriptionWhen(cluster, await app.start('job'), ({ status }) => status === 'stuck')
         expect(started).toEqual(['long@only'])
       },
       { checkReplay: true },
@@ -222,7 +222,7 @@ describe('a function whose owner', () => {
         const owner = await addOwner()
         const worker = await addWorker('only')
         const run = await app.start('job')
-        await graphWhen(cluster, run, hasStep('go'))
+        await descriptionWhen(cluster, run, hasStep('go'))
         owner.partition('nodes')
         void errorOf(owner.getRun('job', run.id).signal('go', 'lost'))
         await cluster.clock.sleep(500)
@@ -348,7 +348,7 @@ describe('a suspended function', () => {
         await recovery.addOwner()
         const first = await recovery.addWorker('first')
         const run = await recovery.app.start('job')
-        await withoutWorker(recovery, first, () => graphWhen(recovery.cluster, run, hasStep('go')))
+        await withoutWorker(recovery, first, () => descriptionWhen(recovery.cluster, run, hasStep('go')))
         await run.signal('go')
         expect(await run.result()).toBe('second')
       },
@@ -362,7 +362,7 @@ describe('a suspended function', () => {
         await addWorker('only')
         expect(await Promise.all(upTo(5).map(() => app.invoke('job')))).toHaveLength(5)
       },
-      { concurrency: 1 },
+      { concurrencyPerHost: 1 },
     ))
 })
 
@@ -377,8 +377,8 @@ describe('a function that is always busy', () => {
         await addWorker('only')
         const busy = await app.start('job', undefined, { id: 'busy' })
         await app.invoke('job', undefined, { timeout: '15s' })
-        expect((await busy.graph()).status).toBe('running')
+        expect((await busy.describe()).status).toBe('running')
       },
-      { concurrency: 1 },
+      { concurrencyPerHost: 1 },
     ))
 })

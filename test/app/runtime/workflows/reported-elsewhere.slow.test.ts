@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { limit, NonRetryableError, type StepFailedError, task, workflow } from '../../../../src/app/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: string) => value)
 
@@ -31,7 +31,7 @@ describe.each([
       async ({ app, cluster, hosts }) => {
         sleep = (ms) => cluster.clock.sleep(ms)
         const run = await app.start(nested)
-        await graphWhen(cluster, run, hasStep('go'))
+        await descriptionWhen(cluster, run, hasStep('go'))
         await hosts[0]!.restart()
         await run.signal('go')
         expect(await run.result()).toEqual(['1a1b1c1d1e', '3a3b3c3d3e'])
@@ -124,7 +124,7 @@ describe.each([
         await cluster.clock.sleep('20s')
         expect(dialled).toEqual([first.id])
         await first.signal('ended')
-        await graphWhen(cluster, second, hasStep('ended'))
+        await descriptionWhen(cluster, second, hasStep('ended'))
         expect(dialled).toEqual([first.id, second.id])
       },
       options,

@@ -11,7 +11,16 @@ import {
 import { checkReplay } from '../../../../src/testing/index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, untilEnded, Wallet, withHost } from './fixtures.js'
+import {
+  descriptionWhen,
+  hasStep,
+  PRODUCTION,
+  type Scenario,
+  stepsOf,
+  untilEnded,
+  Wallet,
+  withHost,
+} from './fixtures.js'
 
 type Part = (ctx: WorkflowContext<void>) => PromiseLike<unknown>
 
@@ -57,7 +66,7 @@ describe.each([
     return withRun(
       part,
       async (run, { cluster }) => {
-        await graphWhen(cluster, run, hasStep('go'))
+        await descriptionWhen(cluster, run, hasStep('go'))
         await run.restart(step)
         await run.signal('go')
         expect(await run.result()).toBe(result)
@@ -96,12 +105,12 @@ describe.each([
         async (run) => {
           await run.signal('early', 'sent')
           expect(await run.result()).toEqual([value, 'b1'])
-          const before = (await run.graph()).nodes[1]
+          const before = (await run.describe()).steps[1]
           for (const result of ['b2', 'b3']) {
             await run.restart('b')
             expect(await run.result()).toEqual([value, result])
           }
-          expect((await run.graph()).nodes[1]).toEqual(before)
+          expect((await run.describe()).steps[1]).toEqual(before)
           await checkReplay(workflow('order', part), await run.journal())
         },
         options,
@@ -161,7 +170,7 @@ describe('a restart', () => {
         const first = await run.result()
         await run.restart('key')
         expect(await run.result()).not.toBe(first)
-        expect((await run.history()).find(({ type }) => type === 'restarted')).toMatchObject({ node: 'key' })
+        expect((await run.history()).find(({ type }) => type === 'restarted')).toMatchObject({ step: 'key' })
       },
     ))
 
@@ -173,7 +182,7 @@ describe('a restart', () => {
       return [await count(ctx, name), await ctx.waitForSignal('go')][0]
     }
     return withRun(part, async (run, { cluster, app }) => {
-      await graphWhen(cluster, run, hasStep('go'))
+      await descriptionWhen(cluster, run, hasStep('go'))
       name = 'deliver'
       await run.signal('go')
       expect(await errorOf(run.result())).toMatch(/^STUCK.*diverged.*restart the run from ship$/)
@@ -213,7 +222,7 @@ describe('a restart', () => {
       catches = false
       await run.restart('echo')
       expect(await errorOf(run.result())).toMatch(/^STUCK.* function of .*restart the run from that step/)
-      expect((await run.graph()).nodes[1]).toMatchObject({ name: 'flaky', type: 'step', status: 'failed' })
+      expect((await run.describe()).steps[1]).toMatchObject({ name: 'flaky', type: 'step', status: 'failed' })
     })
   })
 
@@ -239,10 +248,10 @@ describe('a restart', () => {
       const first = await app.start(serial, false)
       await first.result()
       const second = await app.start(serial, true)
-      await graphWhen(cluster, second, hasStep('go'))
+      await descriptionWhen(cluster, second, hasStep('go'))
       await first.restart()
       await cluster.clock.sleep('10s')
-      expect(await first.graph()).toMatchObject({ status: 'running', waitingFor: 'one' })
+      expect(await first.describe()).toMatchObject({ status: 'running', waitingFor: 'one' })
       await second.signal('go')
       expect(await first.result()).toBe('done')
     })
@@ -270,7 +279,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
       expect(await errorOf(run.restart('from'))).toMatch(new RegExp(`^INVALID_STATE.*would repeat ${name},.*--force`))
       await run.restart('from', { force: true })
       await run.result()
-      expect((await run.graph()).nodes[0]!.execution).toBe(1)
+      expect((await run.describe()).steps[0]!.execution).toBe(1)
     }),
   )
 
@@ -284,7 +293,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
     const original = orderOf('put', () => new Promise(() => {}))
     return withHost([original], async ({ app, cluster, hosts, addHost }) => {
       const run = await app.start('order')
-      await graphWhen(cluster, run, hasStep('put', 'running'))
+      await descriptionWhen(cluster, run, hasStep('put', 'running'))
       hosts[0]!.crash()
       await addHost([orderOf('write', () => 'written')])
       expect(await errorOf(run.result({ timeout: '2m' }))).toMatch(/^STUCK.*diverged/)
@@ -337,9 +346,9 @@ describe('even a forced restart is rejected', () => {
   expensive(it).each(rejected)('%s', (_, part, step, message) =>
     withRun(part, async (run, { cluster }) => {
       await cluster.clock.sleep('10s')
-      const before = await run.graph()
+      const before = await run.describe()
       expect(await errorOf(run.restart(step, { force: true }))).toMatch(message)
-      expect(await run.graph()).toEqual(before)
+      expect(await run.describe()).toEqual(before)
     }),
   )
 
@@ -358,7 +367,7 @@ describe('even a forced restart is rejected', () => {
       (ctx) => ctx.child(helper, undefined),
       async (run, { app }) => {
         await run.result()
-        const child = app.getRun(helper, (await run.graph()).nodes[1]!.children!.lastCompleted!)
+        const child = app.getRun(helper, (await run.describe()).steps[1]!.children!.lastCompleted!)
         expect(await errorOf(child.restart())).toMatch(/^FINISHED/)
       },
     ))

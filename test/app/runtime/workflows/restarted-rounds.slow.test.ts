@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
 import { take } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 /** Runs three rounds. The second has a bug in its first turn, which is fixed before the last of its restarts. */
 function withRestartedRound(restarts: number, body: (run: Run) => Promise<void>): Promise<void> {
@@ -16,12 +16,12 @@ function withRestartedRound(restarts: number, body: (run: Run) => Promise<void>)
     const run: Run = await app.start('chat', 0)
     await run.signal('next')
     for (let left = restarts; left > 0; left--) {
-      await graphWhen(cluster, run, ({ status }) => status === 'stuck')
+      await descriptionWhen(cluster, run, ({ status }) => status === 'stuck')
       hasBug = left > 1
       await run.restart()
     }
     await run.signal('next')
-    await graphWhen(cluster, run, (graph) => graph.round === 2 && hasStep('next')(graph))
+    await descriptionWhen(cluster, run, (graph) => graph.round === 2 && hasStep('next')(graph))
     await cluster.clock.sleep(1_000)
     await body(run)
   }

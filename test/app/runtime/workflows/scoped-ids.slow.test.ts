@@ -234,7 +234,7 @@ describe('a start under an id that is taken', () => {
 
   it('joins the run if an entity sends a signal with it', () =>
     withTakenId('open', async ({ app }) => {
-      await tillOf(app).start('other', { signal: { name: 'note', data: 'hello' } })
+      await tillOf(app).start('other', { withSignal: { name: 'note', data: 'hello' } })
       expect(await app.getRun(job, 'taken').result()).toBe('hello')
     }))
 

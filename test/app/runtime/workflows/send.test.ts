@@ -12,7 +12,7 @@ const cart = workflow('cart', { shards: 1, signals: { add: z.string() } }, async
 it('starts with a signal reach one run, and a new one once that has ended', () =>
   withHost([cart], async ({ app }) => {
     const add = (data: string) =>
-      app.start(cart, `for ${data}`, { id: 'ann', reuseId: 'ifEnded', signal: { name: 'add', data } })
+      app.start(cart, `for ${data}`, { id: 'ann', reuseId: 'ifEnded', withSignal: { name: 'add', data } })
     const [first] = await Promise.all([add('pen'), add('ink')])
     expect(await first.result()).toEqual(['for pen', 'pen', 'ink'])
     const [second] = await Promise.all([add('cup'), add('tea')])
@@ -22,8 +22,10 @@ it('starts with a signal reach one run, and a new one once that has ended', () =
 it('a start with an invalid signal starts nothing', () =>
   withHost([cart], async ({ app }) => {
     // @ts-expect-error The data must be a string.
-    await expect(app.start(cart, '', { id: 'ann', signal: { name: 'add', data: 1 } })).rejects.toThrow('the signal add')
-    await expect(app.getRun(cart, 'ann').graph()).rejects.toThrow('NOT_FOUND')
+    await expect(app.start(cart, '', { id: 'ann', withSignal: { name: 'add', data: 1 } })).rejects.toThrow(
+      'the signal add',
+    )
+    await expect(app.getRun(cart, 'ann').describe()).rejects.toThrow('NOT_FOUND')
   }))
 
 it('a workflow signals its own child, in order', () => {

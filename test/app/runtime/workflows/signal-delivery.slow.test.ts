@@ -89,7 +89,7 @@ describe('a signal that went to a wait which nothing has awaited', () => {
     withProgram(forgets, async ({ run }) => {
       await run.signal('stop')
       await untilEnded(run)
-      expect((await run.graph()).warnings?.join()).toMatch(/signal stop went to a wait that nothing has awaited/)
+      expect((await run.describe()).warnings?.join()).toMatch(/signal stop went to a wait that nothing has awaited/)
     }))
 })
 
@@ -140,7 +140,7 @@ it('works off a backlog whose handlers would together exceed the limit of open s
       await Promise.all(ITEMS.map(() => run.signal('job')))
       await run.signal('open')
       expect(await run.result({ timeout: '1m' })).toBe(true)
-      expect((await run.graph()).warnings).toEqual([expect.stringContaining('delivered before earlier signals')])
+      expect((await run.describe()).warnings).toEqual([expect.stringContaining('delivered before earlier signals')])
     },
   ))
 

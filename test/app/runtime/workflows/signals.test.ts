@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { entity, workflow } from '../../../../src/app/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, ownerOf, withHost, workerOf } from './fixtures.js'
+import { descriptionWhen, hasStep, ownerOf, withHost, workerOf } from './fixtures.js'
 
 /** Collects words until none has come for a second. */
 const collect = workflow(
@@ -66,7 +66,7 @@ describe('the signals of a function', () => {
     })
     return withHost([patient], async ({ app, cluster }) => {
       const run = await app.start(patient)
-      await graphWhen(cluster, run, hasStep('nap'))
+      await descriptionWhen(cluster, run, hasStep('nap'))
       await run.signal('go', 1)
       expect(await run.result()).toEqual([undefined, 1])
     })
@@ -80,7 +80,7 @@ describe('the signals of a function', () => {
     return withHost([choice], async ({ app }) => {
       const run = await app.start(choice)
       await Promise.all([run.signal('left', 1), run.signal('right', 2)])
-      expect([await run.result(), (await run.graph()).unreadSignals]).toEqual([1, [{ name: 'right', value: 2 }]])
+      expect([await run.result(), (await run.describe()).unreadSignals]).toEqual([1, [{ name: 'right', value: 2 }]])
     })
   })
 
@@ -89,13 +89,13 @@ describe('the signals of a function', () => {
     return withHost([ownerOf(late)], async ({ app, cluster, addHost }) => {
       const worker = await addHost([workerOf(late)])
       const run = await app.start(late)
-      await graphWhen(cluster, run, ({ nodes }) => nodes.length === 3)
+      await descriptionWhen(cluster, run, ({ steps }) => steps.length === 3)
       worker.crash()
       await cluster.clock.sleep('61s')
       await run.signal('word', 'hello')
       await worker.restart()
       expect(await run.result()).toBe('hello')
-      expect((await run.graph()).unreadSignals).toEqual([])
+      expect((await run.describe()).unreadSignals).toEqual([])
     })
   })
 
@@ -117,7 +117,7 @@ describe('the signals of a function', () => {
       const run = await app.start(collect, 0)
       await run.signal('other', null)
       await run.result()
-      expect((await run.graph()).unreadSignals).toEqual([{ name: 'other', value: null }])
+      expect((await run.describe()).unreadSignals).toEqual([{ name: 'other', value: null }])
       expect((await run.history()).at(-1)).toMatchObject({ type: 'signalsDiscarded' })
       expect(hosts[0]!.logs.join()).toMatch(/warn: .*1 unread signals/)
     }))

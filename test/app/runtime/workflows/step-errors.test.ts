@@ -14,7 +14,7 @@ import { setMaskedTexts } from '../../../../src/app/model/entity/calls/masking.j
 import { describeFailure } from '../../../../src/app/model/workflow/errors/failure.js'
 import { packError, unpackError } from '../../../../src/app/process/subprocess/protocol.js'
 import { expensive } from '../../../support/cases.js'
-import { graphWhen, hasStep, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, withHost } from './fixtures.js'
 
 const ONCE = { maxAttempts: 1 }
 const MARKER = Symbol.for('shop.error')
@@ -92,7 +92,7 @@ describe("a step's error", () => {
     })
     await withHost([flow, failTask, failFlow, failGraph], async ({ app, cluster, hosts }) => {
       const run = await app.start(flow, undefined)
-      await graphWhen(cluster, run, hasStep('go'))
+      await descriptionWhen(cluster, run, hasStep('go'))
       await hosts[0]!.restart()
       await run.signal('go')
       expect(await run.result()).toEqual(ERRORS.map((create) => observe(create())))
@@ -163,9 +163,9 @@ describe('a charge that returns a Response', () => {
       const run = await app.start(flow, undefined)
       await expect(run.result()).rejects.toThrow(/STUCK.*class Response.*has had its effect/)
       await Promise.allSettled([run.retry()])
-      const { workflow: name, id, step } = (await run.graph()).stuckOn!
+      const { workflow: name, id, step } = (await run.describe()).stuckOn!
       await app.getRun(name, id).complete(step!, 'paid')
-      const { result } = await graphWhen(cluster, run, ({ status }) => status === 'completed')
+      const { result } = await descriptionWhen(cluster, run, ({ status }) => status === 'completed')
       expect({ result, charges }).toEqual({ result: 'paid', charges: 1 })
     })
   })

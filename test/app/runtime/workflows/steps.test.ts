@@ -31,8 +31,8 @@ describe.each([
         await run.signal('last', 7)
         expectTypeOf(run.result).returns.toEqualTypeOf<Promise<number[]>>()
         expect(await run.result({ timeout: '2m' })).toEqual([64, 4, 7])
-        const { nodes } = await run.graph()
-        expect(nodes.map(({ name, type, value, inputs }) => [name, type, value, inputs[0]?.from])).toEqual([
+        const { steps } = await run.describe()
+        expect(steps.map(({ name, type, value, inputs }) => [name, type, value, inputs[0]?.from])).toEqual([
           ['function', 'function', [64, 4, 7], undefined],
           ['inline', 'step', 2, undefined],
           ['double', 'task', 4, 'inline'],

@@ -25,7 +25,7 @@ const operations = [
   'result',
   'output',
   'list',
-  'graph',
+  'describe',
   'history',
   'journal',
   'retry',
@@ -95,7 +95,7 @@ describe('over HTTP', () => {
   ])('POST %s', async (operation, body, status) => {
     await pay(operation, -1)
     expect((await request(`/${operation}/${operation}`, post(body))).status).toBe(200)
-    await expect.poll(async () => (await app.getRun(order, operation).graph()).status).toBe(status)
+    await expect.poll(async () => (await app.getRun(order, operation).describe()).status).toBe(status)
   })
 })
 

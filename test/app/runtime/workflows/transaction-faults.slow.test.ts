@@ -116,7 +116,7 @@ describe.each([
       expect(await errorOf(run.result({ timeout: '2m' }))).toMatch(/^CANCELLED/)
       expect(await countAfterResume(interruption)).toBe(0)
       expect(outcomes).toEqual([outcome])
-      expect((await run.graph()).status).toBe('cancelled')
+      expect((await run.describe()).status).toBe('cancelled')
     }),
   )
 })

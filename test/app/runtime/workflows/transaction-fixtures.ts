@@ -37,7 +37,7 @@ export function describeFailure({ message, mayHaveBeenApplied }: StepFailedError
  * cannot reach: it is never aborted, and never reports. The function resolves to whether the attempt has succeeded.
  */
 export async function zombieOf({ db }: Scenario['cluster'], run: Run<unknown, never>) {
-  const { startedAt } = await run.graph()
+  const { startedAt } = await run.describe()
   const job = {
     type: 'job',
     shard: 0,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import {
-  check,
+  checkApp,
   limit,
   NonRetryableError,
   type Run,
@@ -16,7 +16,7 @@ import type { Transaction } from '../../../../src/client/index.js'
 import { table } from '../../../../src/client/tables/index.js'
 import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
+import { descriptionWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 import { describeFailure, intentRows, reverse, transfer, transferred, zombieOf } from './transaction-fixtures.js'
 
 type Sleep = (ms: number) => Promise<void>
@@ -155,8 +155,8 @@ describe('ctx.transaction', () => {
     withRun(
       (ctx) => Promise.all(upTo(250).map((n) => ctx.transaction('put', (tx) => tx.increment(['count', n])))),
       async (run, { cluster }) => {
-        const { nodes } = await graphWhen(cluster, run, hasStep('put#250'))
-        expect(nodes.filter(({ type, status }) => type === 'step' && status === 'running').length).toBeLessThan(101)
+        const { steps } = await descriptionWhen(cluster, run, hasStep('put#250'))
+        expect(steps.filter(({ type, status }) => type === 'step' && status === 'running').length).toBeLessThan(101)
         await run.result()
         expect(await cluster.db.getMany(upTo(250).map((n) => ['count', n]))).toEqual(Array(250).fill(1))
       },
@@ -189,7 +189,7 @@ describe('ctx.transaction', () => {
       workflow('job', (ctx) => Promise.all([ctx[member as 'step']('pay', () => 1), ctx.waitForSignal('go')]))
     return withHost([define('step')], async ({ app, cluster, hosts }) => {
       const run = await app.start('job')
-      await graphWhen(cluster, run, hasStep('pay', 'completed'))
+      await descriptionWhen(cluster, run, hasStep('pay', 'completed'))
       await hosts[0]!.restart({ modules: [define('transaction')] })
       await run.signal('go', 1)
       expect(await errorOf(run.result())).toMatch(/has the inline step pay, but .* the transaction pay/)
@@ -236,7 +236,7 @@ describe('a worker that the owner has given up', () => {
       },
       async (run, scenario) => {
         const { cluster } = scenario
-        await graphWhen(cluster, run, hasStep('pay', 'running'))
+        await descriptionWhen(cluster, run, hasStep('pay', 'running'))
         const attempt = await zombieOf(cluster, run)
         const ended = cluster.clock.sleep('1s').then(() => end(run, scenario))
         const startedBefore = attempt((tx) => ended.then(() => transfer(tx)))
@@ -252,9 +252,9 @@ describe('a worker that the owner has given up', () => {
       async (run, { app, cluster }) => {
         const attempt = await zombieOf(cluster, run)
         await run.result()
-        while (await run.graph().catch(() => null)) await cluster.clock.sleep('30s')
+        while (await run.describe().catch(() => null)) await cluster.clock.sleep('30s')
         const second = await app.start('job', 0, { id: 'one' })
-        await graphWhen(cluster, second, hasStep('pay', 'running'))
+        await descriptionWhen(cluster, second, hasStep('pay', 'running'))
         expect([await attempt(), await second.result(), await transferred(cluster)]).toEqual([false, 2, 2])
       },
     ))
@@ -309,12 +309,12 @@ describe('check', () => {
         { app: 'test', type: 'job', number: 0 },
         'intents',
         id,
-        (await run.graph()).startedAt,
+        (await run.describe()).startedAt,
         1,
         row,
       )
       await db.put(key, true)
-      expect(JSON.stringify((await check(db, 'test')).problems)).toMatch(problem)
+      expect(JSON.stringify((await checkApp(db, 'test')).problems)).toMatch(problem)
       await db.delete(key)
     }
     return withHost([job], body, PRODUCTION)

@@ -60,7 +60,7 @@ export const runLabels: Place = {
       http: { expose: [exposure], authenticate },
       async run(client, user) {
         await bodyOf(await client.fetch(`/-/runs/job/${user}`, { method: 'PUT', headers: { user } }))
-        const { labels = {} } = await client.app.getRun(job, user).graph()
+        const { labels = {} } = await client.app.getRun(job, user).describe()
         await profileOf(client, user).set!({ tags: Object.values(labels) })
       },
       read: readProfile,

@@ -1,6 +1,6 @@
 import {
-  type Context,
   type Entity,
+  type EntityContext,
   entity,
   type LiveOptions,
   type PresenceOptions,
@@ -17,7 +17,7 @@ const events = {
     return undefined
   },
 }
-export type ProfileContext = Context<Output, typeof events>
+export type ProfileContext = EntityContext<Output, typeof events>
 
 export interface ProfileLiveState {
   output: Output | null

@@ -40,8 +40,10 @@ export async function runJob({ app }: Client, user: string): Promise<unknown> {
 function returningTags(...modules: object[]): Program {
   const read = async ({ app }: Client, user: string) => {
     const run = app.getRun('job', user)
-    const graph = await run.graph().catch((error) => (error.code === 'NOT_FOUND' ? null : Promise.reject(error)))
-    return graph?.status === 'completed' ? ((await run.result()) as Output).tags : []
+    const description = await run
+      .describe()
+      .catch((error) => (error.code === 'NOT_FOUND' ? null : Promise.reject(error)))
+    return description?.status === 'completed' ? ((await run.result()) as Output).tags : []
   }
   return { modules, run: runJob, read }
 }
@@ -193,7 +195,7 @@ export const compensation: Place = {
     return {
       modules: [job, reserve, decline, release],
       run: (client, user) => runJob(client, user).catch((error) => error.code === 'FAILED' || Promise.reject(error)),
-      read: async ({ app }, user) => ((await app.getRun(job, user).graph()).status === 'failed' ? [user] : []),
+      read: async ({ app }, user) => ((await app.getRun(job, user).describe()).status === 'failed' ? [user] : []),
     }
   },
   cells: TASK_CELLS,

@@ -64,7 +64,7 @@ const REQUESTS: [request: string, send: (app: App, site: Site) => Promise<unknow
   ],
   ['an index scan', async (app) => (await app.index('cart', 'bySize').scanPage()).rows.map(({ id }) => id), ['b', 'a']],
   ['entity resume', (app) => app.resumeEntity('cart', 'a'), undefined],
-  ['workflow describe', (app) => app.getRun('run', 'a').graph(), expect.objectContaining({ status: 'running' })],
+  ['workflow describe', (app) => app.getRun('run', 'a').describe(), expect.objectContaining({ status: 'running' })],
   ['workflow start', async (app) => (await app.start('order', undefined, { id: 'b' })).id, 'b'],
   ['workflow signal', (app) => app.getRun('run', 'a').signal('note', 1), undefined],
   ['schedule trigger', (app) => app.schedule('reports').trigger(), expect.objectContaining({ workflow: 'report' })],

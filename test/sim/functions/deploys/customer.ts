@@ -99,12 +99,12 @@ export class Customer {
   }
 
   async unfinishedWork(): Promise<string[]> {
-    const { status } = await this.#run.graph()
+    const { status } = await this.#run.describe()
     return status === 'completed' ? [] : [await this.#describe()]
   }
 
   async audit(releases: readonly Release[]): Promise<void> {
-    const { result, unreadSignals = [] } = await this.#run.graph()
+    const { result, unreadSignals = [] } = await this.#run.describe()
     const account = result as Account
     const unread = unreadSignals.map(({ value }) => (value as Payload).id)
     const isChanged = releases.at(-1)!.code !== 'old'
@@ -190,8 +190,8 @@ export class Customer {
   }
 
   async #describe(): Promise<string> {
-    const { status, nodes, round = 0 } = await this.#run.graph()
-    const { status: own, error = 'no error' } = nodes[0]!
+    const { status, steps, round = 0 } = await this.#run.describe()
+    const { status: own, error = 'no error' } = steps[0]!
     return `subscription/${this.#id} is ${status} in round ${round}, and its function is ${own} with ${error}`
   }
 }

@@ -55,10 +55,10 @@ export class SessionWorkload {
   async unfinishedWork(app: App): Promise<string[]> {
     const open: string[] = []
     for await (const { id } of app.listRuns({ workflow: 'session' })) {
-      const { status, nodes, unreadSignals = [] } = await app.getRun('session', id).graph()
+      const { status, steps, unreadSignals = [] } = await app.getRun('session', id).describe()
       const isOver = status === (id.endsWith('failure') ? 'failed' : 'completed')
       if (!isOver || unreadSignals.some(({ awaitsSuccessor }) => awaitsSuccessor))
-        open.push(`session/${id} is ${status} with ${unreadSignals.length} unread signals (${nodes[0]!.error})`)
+        open.push(`session/${id} is ${status} with ${unreadSignals.length} unread signals (${steps[0]!.error})`)
     }
     return open
   }
@@ -67,7 +67,7 @@ export class SessionWorkload {
   async audit(app: App): Promise<void> {
     const listed: unknown[] = []
     for await (const { id } of app.listRuns({ workflow: 'session' })) {
-      const { unreadSignals = [], discardedSignals } = await app.getRun('session', id).graph()
+      const { unreadSignals = [], discardedSignals } = await app.getRun('session', id).describe()
       listed.push(...[...unreadSignals, ...(discardedSignals?.last ?? [])].map(({ value }) => value))
     }
     this.#world.count('signals listed as unread', listed.length)
@@ -115,7 +115,7 @@ export class SessionWorkload {
       this.#items.push(item)
       try {
         if (item.hasStart)
-          await app.start('session', null, { id: runId, reuseId: 'ifEnded', signal: { name: 'item', data } })
+          await app.start('session', null, { id: runId, reuseId: 'ifEnded', withSignal: { name: 'item', data } })
         else await app.getRun('session', runId).signal('item', data)
         item.isAcknowledged = true
       } catch (error) {

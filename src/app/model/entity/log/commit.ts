@@ -213,7 +213,7 @@ export function addTimerChange(commit: Commit, change: TimerChange): void {
 }
 
 /** Returns whether a commit matters to consumers. Shards count such commits, from which consumers compute their lag. */
-export function isChange({ events, setsState }: CommitContent): boolean {
+export function changesState({ events, setsState }: CommitContent): boolean {
   return events !== undefined || setsState === true
 }
 

@@ -27,7 +27,7 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates 
    * is running, and not while it only waits for other steps.
    * @defaultValue 1,000
    */
-  readonly concurrency?: number
+  readonly concurrencyPerHost?: number
   /** Declares all updates, each with its {@link UpdateSchemas}. This types `ctx.onUpdate` and `run.update`. */
   readonly updates?: Updates
   /** Declares all published values, each with its schema. This types `ctx.publish`, `run.query` and `run.watch`. */
@@ -53,10 +53,10 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates 
 }
 
 /** The options of an inline step. They have the same meanings and defaults as those of a task. */
-export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency' | 'isolated' | 'memoryMb'> {
+export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrencyPerHost' | 'isolated' | 'memoryMb'> {
   /**
    * Says what the step is for, such as the id of an invoice. Its `idempotencyKey` then depends only on the run, the name
-   * and this text, and is the same whenever the step is repeated after a restore. Within a run, a second step with the same
+   * and this value, and is the same whenever the step is repeated after a restore. Within a run, a second step with the same
    * name and subject still gets a key of its own. A replay compares subjects, so changing one needs `ctx.patched`.
    *
    * A step that reads its key needs a subject, unless it is the first thing that its run does. Without one, the run is stuck
@@ -70,7 +70,7 @@ export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency'
    * )
    * ```
    */
-  readonly subject?: string
+  readonly subject?: string | number
 }
 
 /** The options of `ctx.transaction`. */
@@ -249,7 +249,7 @@ export interface WorkflowContext<
   ): {
     /**
      * Starts the run, without waiting for its result. If the id has a run, even one with the same input, the step fails
-     * with `ALREADY_STARTED`, unless the option `signal` joins that run or `reuseId` replaces it.
+     * with `ALREADY_STARTED`, unless the option `withSignal` joins that run or `reuseId` replaces it.
      */
     start(input: OtherInput, options?: RunOptions<OtherSignals>): Step<void>
     /** Sends the run a signal. */

@@ -8,7 +8,7 @@ import type {
   HistoryEvent,
   Journal,
   Labels,
-  RunGraph,
+  RunDescription,
   RunOptions,
   RunStatus,
   SentUpdatePart,
@@ -193,7 +193,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    */
   delete(): Promise<boolean>
   /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
-  graph(): Promise<RunGraph>
+  describe(): Promise<RunDescription>
   /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
   history(): Promise<HistoryEvent[]>
   /**
@@ -262,7 +262,7 @@ export type OutputEvent = {
       readonly id: string
       /** The index of the item, if the step is a map. */
       readonly item?: number
-      /** If the child's id was chosen, the `startedAt` of its graph. A later run with that id has another. */
+      /** If the child's id was chosen, the `startedAt` of its description. A later run with that id has another. */
       readonly startedAt?: number
     }
 )
@@ -343,7 +343,7 @@ export interface RunCodeCounts {
 
 /** The number of a workflow's runs in each status. */
 export interface RunCounts extends Readonly<Record<RunStatus, number>>, RunCodeCounts {
-  /** For each task, as `name@version`, the number of running or stuck runs whose graph contains it. */
+  /** For each task, as `name@version`, the number of running or stuck runs that have it among their steps. */
   readonly requiredTasks: Readonly<Record<string, number>>
 }
 

@@ -92,7 +92,7 @@ export interface TaskOptions {
    * number of hosts. To protect another system, use `limit`.
    * @defaultValue 100, or the number of cores if the task is isolated
    */
-  readonly concurrency?: number
+  readonly concurrencyPerHost?: number
   /**
    * The limits across all hosts that each attempt must stay within. Meanwhile the step is `waiting`, and its `timeout`
    * has not begun. Adding or removing a limit affects only steps that are created afterwards.

@@ -99,7 +99,7 @@ export const TASK_OPTION_TYPES = {
   version: 'a positive integer or undefined',
   timeout: 'a duration or undefined',
   maxAttempts: 'a positive integer or undefined',
-  concurrency: 'a positive integer or undefined',
+  concurrencyPerHost: 'a positive integer or undefined',
   backoff: 'an object or undefined',
   heartbeatTimeout: 'a duration or undefined',
   isolated: 'true or false or undefined',
@@ -121,17 +121,14 @@ export interface TaskDefinition {
   readonly timeoutMs: number
   readonly maxAttempts: number
   /** How many attempts each host runs at once. Undefined means the default, which `concurrencyOf` supplies. */
-  readonly concurrency: number | undefined
+  readonly concurrencyPerHost: number | undefined
   readonly isolation: { readonly memoryMb: number } | null
   readonly backoff: BackoffPolicy
   readonly heartbeatTimeoutMs: number | null
   readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
-  /**
-   * The handler is a workflow function, which the worker replays and feeds the outcomes of its steps, instead of
-   * calling it once.
-   */
-  readonly isDurable?: true
+  /** The worker replays such a handler, and feeds it the outcomes of its steps, instead of calling it once. */
+  readonly isWorkflowFunction?: true
   /** The schemas of a workflow function, an `fn`, or the graph whose last step this is. `output` parses the result. */
   readonly runSchemas?: RunSchemas
   /** Only a workflow function has these. */
@@ -207,7 +204,7 @@ function taskOf(definition: TaskDefinition & AnyTask): Task {
 export function functionTask(name: string, options: TaskOptions, handler: Handler): TaskDefinition {
   const id = functionTaskId(name, options.version ?? 1)
   const definition = taskDefinitionOf(id, { ...options, maxAttempts: FUNCTION_ATTEMPTS_MAX }, handler)
-  return Object.assign(definition, { isDurable: true as const, [TASK_BRAND]: COPY_VERSION })
+  return Object.assign(definition, { isWorkflowFunction: true as const, [TASK_BRAND]: COPY_VERSION })
 }
 
 export function functionTaskId(name: string, version: number): string {
@@ -226,12 +223,12 @@ export function outputTask(graph: string, version: number): Task {
 
 /** Applies the defaults to options whose types have been checked. */
 export function taskDefinitionOf(id: string, options: TaskOptions, handler: Handler): TaskDefinition {
-  const { timeout = '10m', maxAttempts = 5, concurrency, heartbeatTimeout } = options
+  const { timeout = '10m', maxAttempts = 5, concurrencyPerHost, heartbeatTimeout } = options
   return {
     id,
     timeoutMs: timeoutMs('timeout', timeout),
     maxAttempts,
-    concurrency,
+    concurrencyPerHost,
     isolation: isolationOf(options),
     backoff: backoffOf(options.backoff),
     heartbeatTimeoutMs: heartbeatTimeout === undefined ? null : timeoutMs('heartbeatTimeout', heartbeatTimeout),
@@ -241,8 +238,8 @@ export function taskDefinitionOf(id: string, options: TaskOptions, handler: Hand
 }
 
 /** Returns how many attempts of a task a host runs concurrently. */
-export function concurrencyOf({ concurrency, isolation }: TaskDefinition, cores = SIMULATED_CORES): number {
-  return concurrency ?? (isolation === null ? CONCURRENCY_DEFAULT : cores)
+export function concurrencyOf({ concurrencyPerHost, isolation }: TaskDefinition, cores = SIMULATED_CORES): number {
+  return concurrencyPerHost ?? (isolation === null ? CONCURRENCY_DEFAULT : cores)
 }
 
 function isolationOf({ isolated, memoryMb }: TaskOptions): TaskDefinition['isolation'] {

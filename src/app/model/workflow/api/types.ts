@@ -1,6 +1,6 @@
 /**
  * The public types that graphs and workflow functions share: their options, and what users read of a run, such as its
- * status, graph, history and journal.
+ * status, steps, history and journal.
  */
 
 import type { Duration } from '../../../../common/base/duration.js'
@@ -169,7 +169,7 @@ export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
    * run keeps its input, whatever this call's is. If that run completes or fails without reading the signal, and
    * `reuseId` allows it, a new run starts with this call's input, and gets the signal.
    */
-  readonly signal?: StartSignal<Signals> | undefined
+  readonly withSignal?: StartSignal<Signals> | undefined
   /**
    * Starts a new run if the one with this id has ended. It gets new idempotency keys, and the result, history and output
    * of the earlier run are gone. An open run is never replaced.
@@ -198,9 +198,9 @@ export interface ChildRunOptions {
 export interface RunCommands<Input> {
   /**
    * Starts the run. An entity takes the id from `ctx.scopedId`. If the id has a run, even one with the same input, the
-   * message is rejected with `ALREADY_STARTED`, unless the option `signal` joins that run or `reuseId` replaces it.
+   * message is rejected with `ALREADY_STARTED`, unless the option `withSignal` joins that run or `reuseId` replaces it.
    */
-  start(ctx: never, input: Input, fairnessKeyOrOptions?: string | RunOptions): void
+  start(ctx: never, input: Input, options?: RunOptions): void
   /** Sends a signal, like `run.signal`. */
   signal(ctx: never, name: string, data?: unknown): void
   /** Cancels the run, like `run.cancel`. */
@@ -239,7 +239,7 @@ export interface StuckCause {
   readonly workflow: string
   /** The id of that run. */
   readonly id: string
-  /** The name of the step. If many children are stuck, this and `error` may be missing; that run's graph has them. */
+  /** The name of the step. If many children are stuck, this and `error` may be missing; that run's description has them. */
   readonly step?: string
   /** Why the step has failed or cannot start, in at most 500 characters. */
   readonly error?: string
@@ -380,7 +380,7 @@ export interface TaskFailure {
 }
 
 /** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */
-export interface GraphNode {
+export interface StepDescription {
   /** The step's name, unique within the run, such as `price` or `price#2`. */
   readonly name: string
   /** The kind of step. */
@@ -444,12 +444,12 @@ export interface GraphNode {
  * A snapshot of a run. Times are cluster time, in milliseconds since the Unix epoch. Here and in the history, a value that
  * is stored apart from the run appears as `{ $largeValue: { bytes, … } }`. `run.result()` returns the value itself.
  */
-export interface RunGraph {
+export interface RunDescription {
   /** The name of the workflow. */
   readonly workflow: string
   /** The run id. */
   readonly id: string
-  /** The version of the workflow that built the graph. */
+  /** The version of the workflow whose code the run uses. */
   readonly version: number
   /** The status of the run as a whole. */
   readonly status: RunStatus
@@ -501,7 +501,7 @@ export interface RunGraph {
    * The steps, each listed after its inputs. For a workflow function, these are its open steps and the last 1,000 others
    * of this round, and a step's input is the step after whose outcome the function asked for it.
    */
-  readonly nodes: readonly GraphNode[]
+  readonly steps: readonly StepDescription[]
 }
 
 /**
@@ -619,12 +619,12 @@ export interface HistoryEvent {
     | 'continued'
     | 'versionChanged'
   /** The name of the step that the event concerns. */
-  readonly node?: string
+  readonly step?: string
   /** The id of the child run that the event concerns. */
   readonly child?: string
   /** For `permitRequested`, the limit, as `name` or `name/key`. */
   readonly limit?: string
-  /** See {@link GraphNode.execution}. */
+  /** See {@link StepDescription.execution}. */
   readonly execution?: number
   /** The attempt number, if a worker reported the event. */
   readonly attempt?: number

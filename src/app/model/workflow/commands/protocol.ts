@@ -8,7 +8,7 @@
 
 import { command, defineCommands, type FieldsOf } from '../../entity/calls/typed-commands.js'
 import { holderCommands } from '../../limit/protocol.js'
-import type { RunOptions } from '../api/types.js'
+import type { StoredRunOptions } from '../api/start-options.js'
 import { successorCommands } from '../effects/successor.js'
 import type { Graph } from '../graphs/graph.js'
 import { childCommands, parentCommands } from '../state/child-protocol.js'
@@ -17,8 +17,7 @@ import type { RestartPlan } from './restart-plan.js'
 interface Start {
   /** The input, or a `LargeValue` that refers to it. */
   readonly input: unknown
-  /** A string is the fairness key. */
-  readonly options?: string | RunOptions | undefined
+  readonly options?: StoredRunOptions | undefined
   /** The graph that the caller has built. Without it, the host builds one. */
   readonly graph?: Graph | undefined
 }

@@ -3,7 +3,7 @@
  * unread signals of the last run.
  */
 import { INTERNAL_CALLER } from '../../entity/definition.js'
-import { runOptionsOf } from '../api/start-options.js'
+import { expectRunOptions, fromStoredRunOptions } from '../api/start-options.js'
 import type { IdReuse, Labels, StartSignal } from '../api/types.js'
 import type { Graph } from '../graphs/graph.js'
 import type { VersionPins } from '../graphs/versions.js'
@@ -42,8 +42,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal, 
   }
 
   return {
-    start(ctx: RunContext, { input, options, graph }: RunFields<'start'>): number | undefined {
-      const { signal, reuseId, fairnessKey, priority, labels: requestedLabels, owner } = runOptionsOf(options)
+    start(ctx: RunContext, { input, options: stored, graph }: RunFields<'start'>): number | undefined {
+      const options = fromStoredRunOptions(stored)
+      expectRunOptions(options)
+      const { withSignal: signal, reuseId, fairnessKey, priority, labels: requestedLabels, owner } = options
       expectSameOwner(ctx, owner)
       // A start with a signal sends it to the existing run, or starts one first. If the run already has this signal,
       // the call is a retry, and must not replace the run even if that has ended since.

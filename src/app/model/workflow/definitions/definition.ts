@@ -35,6 +35,7 @@ import type { LimitSpec } from '../../limit/protocol.js'
 import type { GraphBuilder, Ref } from '../api/builder-types.js'
 import { type FunctionSchemas, type RunSchemas, runSchemasOf } from '../api/run-schemas.js'
 import type { AcceptedValues, Returned, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
+import { expectRunOptions } from '../api/start-options.js'
 import { isTask, optionsAndFunction, outputTask, tasksIn } from '../api/task.js'
 import type { AnySignals, GraphOptions, Workflow } from '../api/types.js'
 import { type BuiltGraph, commands } from '../commands/commands.js'
@@ -282,12 +283,13 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
 }
 
 /**
- * Rejects surplus arguments in `ctx.send(…).start` and `.signal`. These commands have further parameters for the SDK's
- * own use, and a user's surplus value would silently be taken for one of them.
+ * Checks the arguments of `ctx.send(…).start` and `.signal`. These commands have further parameters and forms for the
+ * SDK's own use, and a user's mistake would silently be taken for one of them.
  */
 function expectMessageArguments(command: string, args: readonly unknown[]): void {
   if (command === 'start' || command === 'signal')
     expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
+  if (command === 'start') expectRunOptions(args[1])
 }
 
 /**

@@ -67,7 +67,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')
   const {
-    concurrency = CONCURRENCY_DEFAULT,
+    concurrencyPerHost = CONCURRENCY_DEFAULT,
     cleanupTimeout,
     updates = {},
     published = {},
@@ -75,8 +75,8 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     ...workflowOptions
   } = options
   expectOptions(
-    { concurrency, updates, published, migrations },
-    { concurrency: 'a positive integer', updates: 'an object', published: 'an object', migrations: 'an object' },
+    { concurrencyPerHost, updates, published, migrations },
+    { concurrencyPerHost: 'a positive integer', updates: 'an object', published: 'an object', migrations: 'an object' },
   )
   const cleanup = cleanupTimeout !== undefined && {
     cleanupTimeoutMs: durationMs('cleanupTimeout', cleanupTimeout, { minMs: 1 }),
@@ -102,7 +102,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     },
     { updates, published, takesInput: handler.length > 1 },
   )
-  const task = functionTask(name, { version: definition.workflowVersion, concurrency }, handler)
+  const task = functionTask(name, { version: definition.workflowVersion, concurrencyPerHost }, handler)
   const inputMigrations = new InputMigrations(definition.workflowVersion, migrations)
   return Object.assign({ inputMigrations }, task, definition)
 }

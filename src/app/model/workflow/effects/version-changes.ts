@@ -81,5 +81,5 @@ function parseWith({ type, runSchemas }: HostedFunction, signal: QueuedSignal): 
 
 /** A deploy may have turned the workflow into a graph. */
 function isFunction(hosted: EntityDefinition): hosted is HostedFunction {
-  return isTask(hosted) && hosted.isDurable === true
+  return isTask(hosted) && hosted.isWorkflowFunction === true
 }

@@ -171,7 +171,8 @@ export function stepBuilder(add: AddStep, self = 'w') {
   return {
     run(task: unknown, ...inputs: unknown[]) {
       if (!isTask(task)) throw invalidArgument(`the first argument of ${self}.run`, task, 'a task defined with task()')
-      if (task.isDurable) throw invalid(`${self}.run was given a workflow function; start it with ${self}.child`)
+      if (task.isWorkflowFunction)
+        throw invalid(`${self}.run was given a workflow function; start it with ${self}.child`)
       return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
     },
     call(entity: unknown, id: unknown, ...extra: unknown[]) {

@@ -1,9 +1,9 @@
 /** How a run is drawn: the boxes, edges and colours that the Mermaid and SVG diagrams share. */
 import { invalidArgument } from '../../../../common/base/arguments.js'
-import type { GraphNode, RunGraph } from '../api/types.js'
+import type { RunDescription, StepDescription } from '../api/types.js'
 
 /** The fill and stroke colour of each status. */
-export const COLORS: Readonly<Record<GraphNode['status'], readonly [fill: string, stroke: string]>> = {
+export const COLORS: Readonly<Record<StepDescription['status'], readonly [fill: string, stroke: string]>> = {
   pending: ['#ffffff', '#8c959f'],
   waiting: ['#ffffff', '#0969da'],
   running: ['#ddf4ff', '#0969da'],
@@ -16,29 +16,29 @@ export const COLORS: Readonly<Record<GraphNode['status'], readonly [fill: string
   skipped: ['#eaeef2', '#afb8c1'],
 }
 
-/** Renders the result of `run.graph()` as a Mermaid flowchart, coloured by status. Optional inputs are dotted. */
-export function toMermaid(graph: RunGraph): string {
-  const boxes = nodesOf(graph).map((node, at) => {
+/** Renders the result of `run.describe()` as a Mermaid flowchart, coloured by status. Optional inputs are dotted. */
+export function toMermaid(description: RunDescription): string {
+  const boxes = describedSteps(description).map((step, at) => {
     // Mermaid takes `#code;` for a character that would otherwise have a meaning in its syntax.
-    const label = `"${node.name.replace(/[^\w.-]/g, (char) => `#${char.charCodeAt(0)};`)}<br>${statusOf(node)}"`
-    return `n${at}${doesWork(node) ? `[${label}]` : `([${label}])`}:::${colorOf(node)}`
+    const label = `"${step.name.replace(/[^\w.-]/g, (char) => `#${char.charCodeAt(0)};`)}<br>${statusOf(step)}"`
+    return `n${at}${doesWork(step) ? `[${label}]` : `([${label}])`}:::${colorOf(step)}`
   })
-  const edges = edgesOf(graph).map(({ from, to, isOptional }) => `n${from} ${isOptional ? '-.->' : '-->'} n${to}`)
-  const styles = [...new Set(graph.nodes.map(colorOf))].map((status) => {
+  const edges = edgesOf(description).map(({ from, to, isOptional }) => `n${from} ${isOptional ? '-.->' : '-->'} n${to}`)
+  const styles = [...new Set(description.steps.map(colorOf))].map((status) => {
     const [fill, stroke] = COLORS[status]
     return `classDef ${status} fill:${fill},stroke:${stroke},color:#1f2328`
   })
   return `${['flowchart LR', ...boxes, ...edges, ...styles].join('\n  ')}\n`
 }
 
-export function nodesOf(graph: RunGraph): readonly GraphNode[] {
-  if (Array.isArray(graph?.nodes)) return graph.nodes
-  throw invalidArgument('the graph', graph, 'what run.graph() resolves to')
+export function describedSteps(description: RunDescription): readonly StepDescription[] {
+  if (Array.isArray(description?.steps)) return description.steps
+  throw invalidArgument('the description', description, 'what run.describe() resolves to')
 }
 
-export function edgesOf({ nodes }: RunGraph) {
-  const positions = new Map(nodes.map(({ name }, at) => [name, at]))
-  return nodes.flatMap(({ inputs, compensates }, to) => {
+export function edgesOf({ steps }: RunDescription) {
+  const positions = new Map(steps.map(({ name }, at) => [name, at]))
+  return steps.flatMap(({ inputs, compensates }, to) => {
     // A compensation hangs off the step that it undoes, with a dashed edge because it may never run.
     const undone = compensates === undefined ? [] : [{ from: compensates, isOptional: true }]
     const sources = [...inputs.filter(({ from }) => from !== compensates), ...undone]
@@ -47,23 +47,23 @@ export function edgesOf({ nodes }: RunGraph) {
 }
 
 /** Steps that do work are drawn as boxes, and those that wait as pills. */
-export function doesWork({ type }: GraphNode): boolean {
+export function doesWork({ type }: StepDescription): boolean {
   return ['function', 'step', 'task', 'command', 'child', 'map'].includes(type)
 }
 
-/** Returns the second line of a node's box. */
-export function statusOf(node: GraphNode): string {
-  const text = conditionOf(node) + (node.execution > 0 ? `, execution ${node.execution}` : '')
-  return node.compensates === undefined ? text : `undo: ${text}`
+/** Returns the second line of a step's box. */
+export function statusOf(step: StepDescription): string {
+  const text = conditionOf(step) + (step.execution > 0 ? `, execution ${step.execution}` : '')
+  return step.compensates === undefined ? text : `undo: ${text}`
 }
 
-function conditionOf({ status, hasNoWorker, isOverdue, children }: GraphNode): string {
+function conditionOf({ status, hasNoWorker, isOverdue, children }: StepDescription): string {
   if (hasNoWorker) return 'no worker'
   if (isOverdue) return 'overdue'
   return children?.stuck ? 'child stuck' : status
 }
 
-/** Returns the status whose colour a node has. Whatever needs an operator looks stuck. */
-export function colorOf({ status, hasNoWorker, isOverdue, children }: GraphNode): GraphNode['status'] {
+/** Returns the status whose colour a step has. Whatever needs an operator looks stuck. */
+export function colorOf({ status, hasNoWorker, isOverdue, children }: StepDescription): StepDescription['status'] {
   return hasNoWorker || isOverdue || children?.stuck ? 'stuck' : status
 }

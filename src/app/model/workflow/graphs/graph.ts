@@ -187,7 +187,7 @@ export function isEdge(input: StepInput): input is Edge {
 }
 
 export function tooMany(): HoldfastError {
-  return invalid(`the graph has more than ${STEPS_MAX} nodes; use w.map or w.child`)
+  return invalid(`the graph has more than ${STEPS_MAX} steps; use w.map or w.child`)
 }
 
 export function invalid(message: string): HoldfastError {

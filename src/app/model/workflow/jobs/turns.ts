@@ -6,7 +6,7 @@
 import { HandlerContext } from '../../entity/context.js'
 import { isEqualValue } from '../../entity/values/equality.js'
 import { encode } from '../../entity/values/values.js'
-import type { GraphNode, JournalTurn } from '../api/types.js'
+import type { JournalTurn, StepDescription } from '../api/types.js'
 import { journalOf } from '../effects/results.js'
 import type { RunContext } from '../reducers/context.js'
 import { mustOfferSignals, queuedAddressesOf } from '../reducers/inbox.js'
@@ -18,7 +18,7 @@ import { type FunctionRun, mayHaveOutput, stepAt } from '../state/run.js'
 import { isActionStep } from '../state/status.js'
 import type { StepState } from '../state/step.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
-import { graphNodeOf } from '../views/run-views.js'
+import { describeStep } from '../views/run-views.js'
 import type { FunctionReport, TurnReport } from './function-protocol.js'
 import { storedOutcomeOf } from './function-work.js'
 import { isCurrentJob } from './jobs.js'
@@ -177,14 +177,14 @@ function deliveryOf(run: FunctionRun, step: StepState): Pick<StoredTurn, 'outcom
 }
 
 /**
- * Returns how `run.graph()` will show the step, without its value. An inline step that succeeded at once gets a short
+ * Returns how `run.describe()` will show the step, without its value. An inline step that succeeded at once gets a short
  * form.
  */
-function shownOf(run: FunctionRun, step: StepState): GraphNode | PlainStep {
+function shownOf(run: FunctionRun, step: StepState): StepDescription | PlainStep {
   const { spec, status, updatedAt, startedAt = updatedAt, asked } = step
   const tookOneAttempt = isActionStep(step) && step.failures === 0 && !step.isUncertain && !step.hasLateResult
   if (spec.type === 'step' && status === 'completed' && tookOneAttempt)
     return [startedAt, updatedAt, asked?.after ?? null]
-  const { value: _, ...shown } = graphNodeOf(run, step)
+  const { value: _, ...shown } = describeStep(run, step)
   return shown
 }

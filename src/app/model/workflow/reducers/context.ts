@@ -5,12 +5,12 @@
 
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
-import type { Context } from '../../entity/types.js'
+import type { EntityContext } from '../../entity/types.js'
 import type { EarlierParses } from '../state/parsing.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
 import type { reducers } from './reducers.js'
 
-export type RunContext = Context<RunEntityState, typeof reducers>
+export type RunContext = EntityContext<RunEntityState, typeof reducers>
 
 export function rejection(code: string, message: string): RejectedError {
   return new RejectedError(code, message.toWellFormed())

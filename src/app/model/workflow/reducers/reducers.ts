@@ -116,7 +116,7 @@ export const reducers = {
     advance(state.run, at)
   },
   /**
-   * The run's unread signals will not be read. They stay in its state, where `run.graph()` finds them. With
+   * The run's unread signals will not be read. They stay in its state, where `run.describe()` finds them. With
    * `dropsSuccessor`, that includes those which would have gone to a successor.
    */
   signalsDiscarded(state: RunEntityState, e: { at: number; error: string; dropsSuccessor?: true }): void {

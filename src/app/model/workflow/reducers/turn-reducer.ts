@@ -16,7 +16,7 @@ export const REMEMBERED_KEYS_MAX = 1_000
 /** The limits on the delivered steps that stay in the state because something may still happen to them. */
 const RETAINED_MAX = { steps: 100, bytes: 64 * 1024 }
 /**
- * The state keeps this many closed waits, so that `run.graph()` can show them. It reads other past steps from their
+ * The state keeps this many closed waits, so that `run.describe()` can show them. It reads other past steps from their
  * outcomes in the journal, but a closed wait has no outcome there.
  */
 const CLOSED_WAITS_MAX = 20

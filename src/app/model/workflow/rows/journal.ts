@@ -1,7 +1,7 @@
 /** The stored form of a workflow function's journal (decision 0083). Its rows are written with the run's commits. */
 import type { ScannedKey } from '../../../../common/base/app-keys.js'
 import { type EntityKey, elementsInIndex, keys, type RowKey } from '../../entity/rows.js'
-import type { GraphNode, JournalOutcome, JournalTurn } from '../api/types.js'
+import type { JournalOutcome, JournalTurn, StepDescription } from '../api/types.js'
 
 /** The limits of one round. A replay has to go through all of it. */
 export const ROUND_STEPS_MAX = 10_000
@@ -31,8 +31,8 @@ export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAft
 
 export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
-  /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */
-  readonly shown?: GraphNode | PlainStep
+  /** How `run.describe()` shows the delivered step, which the run's state no longer has. It lacks the value. */
+  readonly shown?: StepDescription | PlainStep
   /** The delivered step may have added to the run's output. */
   readonly hasOutput?: true
 }

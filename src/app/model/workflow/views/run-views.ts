@@ -1,14 +1,11 @@
 /**
- * Derives the public views of a run from its state and commits: its result, graph and history.
- *
- * `run.graph()` shows both graphs and workflow functions as a list of nodes, one for each step. That includes a
- * function's main step.
+ * Derives the public views of a run from its state and commits: its result, description and history.
  */
 
 import { type Outcome, rejectionOutcome } from '../../entity/calls/outcome.js'
 import type { Handler } from '../../entity/definition.js'
 import type { Commit } from '../../entity/log/commit.js'
-import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from '../api/types.js'
+import type { ChildRuns, HistoryEvent, RunDescription, StepDescription } from '../api/types.js'
 import { isEdge } from '../graphs/graph.js'
 import { rejection, runNotFound } from '../reducers/context.js'
 import { isOutputEvent, type outputReducers } from '../reducers/output-events.js'
@@ -94,12 +91,12 @@ export function warningOf(runName: string, event: string, data: unknown): string
   return undefined
 }
 
-export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
+export function describeRun(workflow: string, id: string, run: RunState): RunDescription {
   const { version, status, updatedAt, startedAt, input, fairnessKey, deadline, parent } = run
   const stop = stopOf(run)
   const { warnings = [], published = [] } = run.function ?? {}
   const result = hasResult(run) ? resultOf(run) : undefined
-  const nodes = allSteps(run).map((step) => graphNodeOf(run, step))
+  const steps = allSteps(run).map((step) => describeStep(run, step))
   return {
     workflow,
     id,
@@ -126,11 +123,11 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       error: stop?.status === 'failed' ? stop.error : undefined,
       endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
     }),
-    nodes,
+    steps,
   }
 }
 
-function shownUnreadSignals(run: RunState): RunGraph['unreadSignals'] {
+function shownUnreadSignals(run: RunState): RunDescription['unreadSignals'] {
   const { passedOn, left } = divideUnreadSignals(run)
   const shown = [
     ...left.map(({ name, value }) => ({ name, value })),
@@ -139,7 +136,7 @@ function shownUnreadSignals(run: RunState): RunGraph['unreadSignals'] {
   return run.function === undefined && shown.length === 0 ? undefined : shown
 }
 
-export function graphNodeOf(run: RunState, step: StepState): GraphNode {
+export function describeStep(run: RunState, step: StepState): StepDescription {
   const { name, spec, updatedAt, execution, startedAt, value, asked } = step
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     const source = stepAt(run, from)
@@ -160,7 +157,7 @@ export function graphNodeOf(run: RunState, step: StepState): GraphNode {
   }
 }
 
-function waitFieldsOf(step: WaitStep): Partial<GraphNode> {
+function waitFieldsOf(step: WaitStep): Partial<StepDescription> {
   const { spec, status } = step
   return omitUndefined({
     question: spec.question,
@@ -169,7 +166,7 @@ function waitFieldsOf(step: WaitStep): Partial<GraphNode> {
   })
 }
 
-function actionFieldsOf(run: RunState, step: ActionStep): Partial<GraphNode> {
+function actionFieldsOf(run: RunState, step: ActionStep): Partial<StepDescription> {
   const { spec } = step
   const entityId = step.kind === 'command' ? inputValues(run, step)[0] : undefined
   const progress = runsOnWorker(step) ? step.progress : undefined
@@ -190,7 +187,7 @@ function actionFieldsOf(run: RunState, step: ActionStep): Partial<GraphNode> {
   })
 }
 
-function shownStatusOf(run: RunState, step: StepState): GraphNode['status'] {
+function shownStatusOf(run: RunState, step: StepState): StepDescription['status'] {
   if (isMainStep(run, step)) return functionStatusOf(run, step)
   // Unused compensations stay pending in the state, because a restart can reopen the run.
   const isUnused = isActionStep(step) && step.spec.compensates !== undefined && step.lostRace === undefined
@@ -202,7 +199,7 @@ function shownStatusOf(run: RunState, step: StepState): GraphNode['status'] {
  * A function's main step is 'pending' whenever no worker executes it, as when it waits for its steps. To a user it is
  * running all the same, unless the run is still waiting for a limit.
  */
-function functionStatusOf({ stop, isWaiting }: RunState, { status }: StepState): GraphNode['status'] {
+function functionStatusOf({ stop, isWaiting }: RunState, { status }: StepState): StepDescription['status'] {
   if (status === 'pending' && !isWaiting) return 'running'
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
@@ -272,7 +269,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
   }
   for (const [name, data] of events) {
     const type = name as keyof typeof reducers
-    const event = data as Omit<HistoryEvent, 'node'> & {
+    const event = data as Omit<HistoryEvent, 'step'> & {
       node?: number
       name?: string
       report?: StuckReport
@@ -289,14 +286,14 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     if (isBookkeeping(type)) continue
     const run = startedRun(state)
     const changed = allSteps(run).filter((each) => {
-      // A function is suspended and woken all the time, but its graph shows it as running throughout.
+      // A function is suspended and woken all the time, but its description shows it as running throughout.
       if (isMainStep(run, each) && each !== step && functionStatusOf(run, each) === 'running') return false
       // Before the event 'started' there is no run, so list the steps that begin at once.
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
     })
     const { host, durationMs, value, error, failure, child, execution = step?.execution } = event
     const optional = omitUndefined({
-      node: step?.name ?? event.name,
+      step: step?.name ?? event.name,
       execution,
       attempt,
       host,

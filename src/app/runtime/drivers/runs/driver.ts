@@ -10,7 +10,7 @@ import { INTERNAL_CALLER } from '../../../model/entity/definition.js'
 import type { Call, EntityMachine, Transition } from '../../../model/entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, parseBusyKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values/values.js'
-import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
+import { fromStoredRunOptions } from '../../../model/workflow/api/start-options.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
@@ -319,7 +319,7 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   essentialArguments({ name, caller }: Call, values: readonly unknown[]): readonly unknown[] {
     if (name !== 'start' || caller !== INTERNAL_CALLER) return values
     const { input, options } = runCommands.start.parse(values)
-    return [input, typeof options === 'string' ? undefined : options?.signal]
+    return [input, fromStoredRunOptions(options).withSignal]
   }
 
   deliversWhilePaused(machine: EntityMachine, messages: readonly PendingMessage[]): boolean {
@@ -647,7 +647,7 @@ function fairnessKeyOf({ name, args }: Call): string {
     const { fairnessKey } =
       name === 'startChild'
         ? runCommands.startChild.parse(values)
-        : runOptionsOf(runCommands.start.parse(values).options)
+        : fromStoredRunOptions(runCommands.start.parse(values).options)
     return String(fairnessKey ?? '')
   } catch {
     return ''

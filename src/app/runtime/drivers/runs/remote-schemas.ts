@@ -1,5 +1,6 @@
 import type { Call, EntityMachine } from '../../../model/entity/machine.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values/values.js'
+import { fromStoredRunOptions } from '../../../model/workflow/api/start-options.js'
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import {
@@ -77,7 +78,7 @@ function messageIn({ name, args }: Call): SentMessage | undefined {
     if (name === 'signal') return runCommands.signal.parse(decodeArguments(args))
     if (name === 'update') return { ...runCommands.update.parse(decodeArguments(args)), isUpdate: true }
     const options = name === 'start' ? runCommands.start.parse(decodeArguments(args)).options : undefined
-    return typeof options === 'object' ? options.signal : undefined
+    return fromStoredRunOptions(options).withSignal
   } catch {
     return undefined
   }

@@ -7,12 +7,13 @@ import {
   requestBytes,
   UNKNOWN_FEED,
   unavailable,
+  unpackViewCursor,
   type WatchRequest,
 } from '../../base/messages.js'
 import { coalesced, isTransient } from '../../base/timing.js'
 import { viewKeyOf } from '../../base/view-key.js'
 import type { HostServices } from '../../owner/services.js'
-import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
+import { type MemoryAccount, memoryAccountsOf } from '../../owner/watch/feed-budget.js'
 import { expectReady, type StoredIndex } from '../../storage/indexes/read.js'
 import { RefreshQueue } from './refresh-queue.js'
 import { WatchedList } from './watched-list.js'
@@ -28,7 +29,7 @@ const STOPPING = unavailable('the host is stopping')
 
 interface ChargedList {
   readonly list: WatchedList
-  readonly payers: readonly Payer[]
+  readonly memoryAccounts: readonly MemoryAccount[]
   /** Its memory, apart from that of its feeds. */
   readonly bytes: number
 }
@@ -38,7 +39,7 @@ interface ChargedList {
  * same query share one `WatchedList`.
  *
  * A list is sent to its watchers as feeds. A list counts toward the host's memory budget for feeds, and is charged to
- * the payers of its first watcher (see `FeedBudget`).
+ * the accounts of its first watcher (see `FeedBudget`).
  */
 export class ListService {
   readonly #host: HostServices & { readonly name: string }
@@ -87,10 +88,10 @@ export class ListService {
    */
   sweep(): void {
     const nowMs = this.#host.ports.clock.monotonicMs()
-    for (const [key, { list, payers, bytes }] of this.#lists) {
+    for (const [key, { list, memoryAccounts, bytes }] of this.#lists) {
       list.sweep(nowMs)
       if (list.watchers.isWatched) {
-        this.#host.memory.feeds.charge(payers, bytes)
+        this.#host.memory.feeds.charge(memoryAccounts, bytes)
         continue
       }
       list.close()
@@ -125,15 +126,17 @@ export class ListService {
 
   #listFor(request: WatchRequest): WatchedList {
     const key = keyOf(request)
-    return this.#lists.get(key)?.list ?? this.#addList(key, request, payersOf(request.cursors[0]!))
+    return (
+      this.#lists.get(key)?.list ?? this.#addList(key, request, memoryAccountsOf(unpackViewCursor(request.cursors[0]!)))
+    )
   }
 
-  #addList(key: string, request: WatchRequest, payers: readonly Payer[]): WatchedList {
+  #addList(key: string, request: WatchRequest, memoryAccounts: readonly MemoryAccount[]): WatchedList {
     const services = { host: this.#host, newFeedName: () => this.#newFeedName() }
     const list: WatchedList = new WatchedList(services, request, () => this.#queue.add(list))
     const bytes = LIST_BYTES + request.args.length
-    this.#lists.set(key, { list, payers, bytes })
-    this.#host.memory.feeds.charge(payers, bytes)
+    this.#lists.set(key, { list, memoryAccounts, bytes })
+    this.#host.memory.feeds.charge(memoryAccounts, bytes)
     return list
   }
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../common/base/ports.js'
-import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
+import { type MemoryAccount, memoryAccountsOf } from '../../owner/watch/feed-budget.js'
 import type { WatchedList } from './watched-list.js'
 
 /** The length of a round, and the number of reads that the whole host may start in it. */
@@ -13,7 +13,7 @@ const BATCH_COST = { reads: 1 / 4, rowsPerRead: 1_000 }
  * Limits how often a host updates its watched lists. In one turn, a list is read, or may take its next batch of changes.
  *
  * Time is divided into rounds, each with a budget of reads, and at most one turn for each list. A turn is charged to all
- * payers of one watcher, each of which may use its `share` of the budget. A list gets its turn as soon as any one of its
+ * accounts of one watcher, each of which may use its `share` of the budget. A list gets its turn as soon as any one of its
  * watchers has budget left. So a client that watches many busy lists slows down only those that nobody else watches.
  */
 export class RefreshQueue {
@@ -22,7 +22,7 @@ export class RefreshQueue {
   readonly #lists = new Set<WatchedList>()
   /** The lists that have had their turn in this round. */
   readonly #served = new Set<WatchedList>()
-  /** The reads of each payer in this round. A large read leaves a debt for the next rounds. */
+  /** The reads of each account in this round. A large read leaves a debt for the next rounds. */
   readonly #used = new Map<string, { readonly reads: number; readonly share: number }>()
   #cancelTimer: (() => void) | null = null
   #isClosed = false
@@ -55,23 +55,23 @@ export class RefreshQueue {
   }
 
   #offerTurn(list: WatchedList): void {
-    const payers = this.#findPayers(list)
-    if (payers === null) return
+    const memoryAccounts = this.#findAccounts(list)
+    if (memoryAccounts === null) return
     const rows = list.pushedRows
-    this.#charge(payers, rows === null ? 1 : Math.min(1, BATCH_COST.reads + rows / BATCH_COST.rowsPerRead))
+    this.#charge(memoryAccounts, rows === null ? 1 : Math.min(1, BATCH_COST.reads + rows / BATCH_COST.rowsPerRead))
     this.#lists.delete(list)
     this.#served.add(list)
-    void list.takeTurn().then((bytes) => this.#charge(payers, Math.floor(bytes / BYTES_PER_READ)))
+    void list.takeTurn().then((bytes) => this.#charge(memoryAccounts, Math.floor(bytes / BYTES_PER_READ)))
   }
 
-  #charge(payers: readonly Payer[], reads: number): void {
+  #charge(memoryAccounts: readonly MemoryAccount[], reads: number): void {
     if (reads === 0 || this.#isClosed) return
-    for (const { name, share } of payers) this.#used.set(name, { reads: this.#readsOf(name) + reads, share })
+    for (const { name, share } of memoryAccounts) this.#used.set(name, { reads: this.#readsOf(name) + reads, share })
     // A slow read may end after the rounds have stopped, and only they pay off a debt.
     this.#cancelTimer ??= this.#clock.setTimer(ROUND.ms, () => this.#runRound())
   }
 
-  /** Starts a round by subtracting one round's allowance from what each payer has used. */
+  /** Starts a round by subtracting one round's allowance from what each account has used. */
   #refill(): void {
     for (const [name, { reads, share }] of this.#used) {
       const debt = reads - share * ROUND.readsMax
@@ -80,16 +80,16 @@ export class RefreshQueue {
     }
   }
 
-  /** Returns the payers of the first waiting watcher that has budget left, or null if none has. */
-  #findPayers(list: WatchedList): Payer[] | null {
+  /** Returns the accounts of the first waiting watcher that has budget left, or null if none has. */
+  #findAccounts(list: WatchedList): MemoryAccount[] | null {
     for (const cursor of list.watchers.waitingCursors()) {
-      const payers = payersOf(cursor)
-      if (payers.every(({ name, share }) => this.#readsOf(name) < share * ROUND.readsMax)) return payers
+      const memoryAccounts = memoryAccountsOf(cursor)
+      if (memoryAccounts.every(({ name, share }) => this.#readsOf(name) < share * ROUND.readsMax)) return memoryAccounts
     }
     return null
   }
 
-  #readsOf(payer: string): number {
-    return this.#used.get(payer)?.reads ?? 0
+  #readsOf(account: string): number {
+    return this.#used.get(account)?.reads ?? 0
   }
 }

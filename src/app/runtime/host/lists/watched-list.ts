@@ -12,7 +12,7 @@ import {
   type WatchRequest,
 } from '../../base/messages.js'
 import { coalesced } from '../../base/timing.js'
-import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
+import { type MemoryAccount, memoryAccountsOf } from '../../owner/watch/feed-budget.js'
 import type { FeedServices } from '../../owner/watch/feed-table.js'
 import type { ViewFeed } from '../../owner/watch/view-feed.js'
 import { type PollRules, ViewWatchers } from '../../owner/watch/view-watchers.js'
@@ -51,7 +51,7 @@ export class WatchedList {
   /** The error of the last read. */
   #failure: Outcome | null = null
   /** The size of a list is known only once it is read. Until then, the largest is charged to whoever makes it grow. */
-  #reservation: { readonly payers: readonly Payer[]; readonly untilRead: number } | null = null
+  #reservation: { readonly memoryAccounts: readonly MemoryAccount[]; readonly untilRead: number } | null = null
   #readsStarted = 0
   #readsFinished = 0
   #position = 0
@@ -110,7 +110,7 @@ export class WatchedList {
 
   /** Drops the feeds and rows that nobody watches, and charges the others to the host's budget again. */
   sweep(nowMs: number): void {
-    const reserved = this.#reservation?.payers ?? []
+    const reserved = this.#reservation?.memoryAccounts ?? []
     this.#host.memory.feeds.charge(reserved, this.#host.ports.limits.listBytesMax)
     // The sweep of the watchers needs a counter for the bytes that they keep. The total is not used here.
     this.watchers.sweep(nowMs, { bytes: 0 })
@@ -125,7 +125,7 @@ export class WatchedList {
 
   /** Brings a feed up to date, and returns true. If its watcher has to wait for a read, it asks for one instead. */
   #prepare(feed: ViewFeed, cursor: ViewCursor, { through, firstRead }: { through: Through; firstRead: number }) {
-    const [, watchedFeed] = cursor
+    const watchedFeed = cursor.feed
     // A watcher whose cursor does not name this feed is new.
     const isTooOld = watchedFeed !== feed.name && this.#readsFinished < firstRead
     const isTooShort = this.#reader?.covers(through) !== true
@@ -213,7 +213,7 @@ export class WatchedList {
    * Returns the edits for a watcher that has a value of another feed of this list, as after it has asked for more rows.
    * They have only the rows that it lacks. Returns null if it needs the whole value.
    */
-  #entriesFromFormerFeed(feed: ViewFeed, [, watchedFeed, position]: ViewCursor): FeedEntry[] | null {
+  #entriesFromFormerFeed(feed: ViewFeed, { feed: watchedFeed, position }: ViewCursor): FeedEntry[] | null {
     if (!watchedFeed?.startsWith(FORMER_FEED_PREFIX)) return null
     const former = [...this.watchers.feeds].find(({ name }) => FORMER_FEED_PREFIX + name === watchedFeed)
     const missed = former?.entriesAfter(position)
@@ -224,13 +224,13 @@ export class WatchedList {
 
   #reserve(cursor: ViewCursor): void {
     if (this.#reservation !== null) return
-    this.#reservation = { payers: payersOf(cursor), untilRead: this.#readsStarted + 1 }
-    this.#host.memory.feeds.charge(this.#reservation.payers, this.#host.ports.limits.listBytesMax)
+    this.#reservation = { memoryAccounts: memoryAccountsOf(cursor), untilRead: this.#readsStarted + 1 }
+    this.#host.memory.feeds.charge(this.#reservation.memoryAccounts, this.#host.ports.limits.listBytesMax)
   }
 
   #maybeRefund(): void {
     if (this.#reservation === null || this.#readsFinished < this.#reservation.untilRead) return
-    this.#host.memory.feeds.charge(this.#reservation.payers, -this.#host.ports.limits.listBytesMax)
+    this.#host.memory.feeds.charge(this.#reservation.memoryAccounts, -this.#host.ports.limits.listBytesMax)
     this.#reservation = null
   }
 }

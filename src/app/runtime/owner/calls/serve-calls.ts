@@ -184,7 +184,7 @@ function runCall(
   const invocation = { handler, input: call.args, timeLimit }
   const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : guard.quarantineErrorOf(invocation)
   const gate = activation.outbox?.backpressure?.gateForCall(machine, call, request.senderOutboxBytes)
-  const accounts = cpuAccountsOf(call.caller, call.visitor)
+  const cpuAccounts = cpuAccountsOf(call.caller, call.visitor)
   const span = tracer && startCommandSpan(tracer, key, call)
   const tracedCall = withTraceparent(call, span?.traceparent)
 
@@ -193,14 +193,14 @@ function runCall(
   const takeTransition = () =>
     machine.withGate(gate, () => machine.call(tracedCall, nowMs, argsHashOf(call, driver), { refusal, timeLimit }))
   const takeTracedTransition = span ? () => span.run(takeTransition) : takeTransition
-  const { transition, outcome, failure } = host.cpuQuotas.meter(accounts, () =>
+  const { transition, outcome, failure } = host.cpuQuotas.meter(cpuAccounts, () =>
     guard.run(takeTracedTransition, invocation),
   )
 
   deduplicator.onRun(call)
   if (call.receipt === 'keep' && !isExpired) transition.rows.push(receiptRow(key, call.id, outcome))
   if (hasRecord(call)) transition.rows.push(...recordRows(machine, transition.commit, outcome))
-  activation.record(machine, transition, accounts)
+  activation.record(machine, transition, cpuAccounts)
 
   const result = failure === null ? resultOf(transition.commit.outcome!) : 'failed'
   metrics?.onCall(machine.definition.type, result)

@@ -1,5 +1,5 @@
 import { assert } from '../../../../common/base/assert.js'
-import { isChange } from '../../../model/entity/log/commit.js'
+import { changesState } from '../../../model/entity/log/commit.js'
 import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
 import type { ShardServices } from '../services.js'
@@ -48,7 +48,7 @@ export class EntityEntries {
 
   /** Adds the rows for a transition's change of the state to the transition. */
   addTo(transition: Transition, machine: EntityMachine): void {
-    if (isChange(transition.commit)) transition.rows.push(...this.#update(machine, true))
+    if (changesState(transition.commit)) transition.rows.push(...this.#update(machine, true))
   }
 
   /** Corrects the entries of a state that no transition has changed, but that is new to an index or has been migrated. */

@@ -67,7 +67,7 @@ export class LiveViews implements PollRules {
     return true
   }
 
-  firstEntries(feed: ViewFeed, [, lastFeed]: ViewCursor): FeedEntry[] {
+  firstEntries(feed: ViewFeed, { feed: lastFeed }: ViewCursor): FeedEntry[] {
     if (this.#state !== null) return [{ position: feed.position, outcome: feed.encoded() }]
     const { key, machine, shard } = this.#activation
     if (requiresEntity(shard.definition) && machine?.exists === false)

@@ -4,7 +4,7 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
-import { isChange } from '../../../model/entity/log/commit.js'
+import { changesState } from '../../../model/entity/log/commit.js'
 import type { EntityMachine, Transition } from '../../../model/entity/machine.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
@@ -30,12 +30,12 @@ export class DurableViews {
 
   poll({ revision, firstRevision }: EntityMachine, request: WatchRequest, respond: Respond): void {
     const rules: PollRules = {
-      prepare: (feed, [, name]) => {
+      prepare: (feed, cursor) => {
         if (feed.recordedPosition === -1) this.#start(feed)
         // A watcher's first value is linearizable, so it is no older than the poll.
-        return name === feed.name || feed.hasPublished(revision)
+        return cursor.feed === feed.name || feed.hasPublished(revision)
       },
-      firstEntries: (feed, [, , seen]) => {
+      firstEntries: (feed, { position: seen }) => {
         // The watcher's revision may be from the log of an earlier entity with this id, and then says nothing.
         const isPurged = seen < firstRevision
         if (!isPurged && seen > revision)
@@ -46,12 +46,12 @@ export class DurableViews {
     this.watchers.poll(request, rules, respond)
   }
 
-  record(machine: EntityMachine, { commit }: Transition, author: readonly CpuAccount[]): void {
+  record(machine: EntityMachine, { commit }: Transition, writerCpu: readonly CpuAccount[]): void {
     // A command can create the entity without an event, which ends the `NOT_FOUND` of its views.
-    if (!isChange(commit)) return
+    if (!changesState(commit)) return
     const { feeds } = this.watchers
     const count = feeds.size
-    feeds.updateAll(author, (feed) => this.#evaluate(machine, feed))
+    feeds.updateAll(writerCpu, (feed) => this.#evaluate(machine, feed))
     this.#hasDroppedFeeds ||= feeds.size < count
   }
 

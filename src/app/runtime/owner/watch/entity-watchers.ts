@@ -29,10 +29,10 @@ export class EntityWatchers {
     }
   }
 
-  /** Prepares the updates for a transition that is not committed yet. `author` pays for the CPU time of the views. */
-  record(machine: EntityMachine, transition: Transition, author: readonly CpuAccount[]): void {
+  /** Prepares the updates for a transition that is not committed yet. `writerCpu` pays for the CPU time of the views. */
+  record(machine: EntityMachine, transition: Transition, writerCpu: readonly CpuAccount[]): void {
     this.#events?.record(transition)
-    this.#views?.record(machine, transition, author)
+    this.#views?.record(machine, transition, writerCpu)
   }
 
   /** Sends the updates of the transitions that are committed. */

@@ -1,28 +1,28 @@
 /**
  * Limits the memory of a host's feeds. A client can create many by varying the arguments, so each feed is charged to
- * several *payers* at once: the client, its network address, all visitors together, and the host.
+ * several accounts at once: the client, its network address, all visitors together, and the host.
  */
 import type { AppLimits } from '../../../model/entity/limits.js'
 import type { ViewCursor } from '../../base/messages.js'
 
 /** A feed that exists is dropped only well beyond a limit, because it would otherwise be created again at once. */
 const OVERDRAFT_FACTOR = 1.25
-const HOST: Payer = { name: 'host', share: 1 }
-const VISITORS: Payer = { name: 'visitors', share: 3 / 4 }
+const HOST: MemoryAccount = { name: 'host', share: 1 }
+const VISITORS: MemoryAccount = { name: 'visitors', share: 3 / 4 }
 
 /** Somebody whose feeds may take a part of `hostBytesMax`. */
-export interface Payer {
+export interface MemoryAccount {
   readonly name: string
   readonly share: number
 }
 
 /** Returns who pays for a feed that this watcher creates. The shares leave room for other visitors, and for the app. */
-export function payersOf([caller, , , visitor]: ViewCursor): Payer[] {
+export function memoryAccountsOf({ caller, visitor }: ViewCursor): MemoryAccount[] {
   if (visitor === null) return [HOST]
   const [network] = visitor
   const client = caller === null ? `anonymous ${network}` : `caller ${caller}`
-  const payers = [HOST, VISITORS, { name: client, share: 1 / 8 }]
-  return network === '' ? payers : [...payers, { name: `network ${network}`, share: 1 / 3 }]
+  const memoryAccounts = [HOST, VISITORS, { name: client, share: 1 / 8 }]
+  return network === '' ? memoryAccounts : [...memoryAccounts, { name: `network ${network}`, share: 1 / 3 }]
 }
 
 /**
@@ -48,23 +48,23 @@ export class FeedBudget {
   }
 
   /** A negative number gives memory back. */
-  charge(payers: readonly Payer[], bytes: number): void {
-    for (const { name } of payers) this.#bytes.set(name, (this.#bytes.get(name) ?? 0) + bytes)
+  charge(memoryAccounts: readonly MemoryAccount[], bytes: number): void {
+    for (const { name } of memoryAccounts) this.#bytes.set(name, (this.#bytes.get(name) ?? 0) + bytes)
   }
 
-  hasRoom(payers: readonly Payer[]): boolean {
-    return !this.#exceeds(payers, 1)
+  hasRoom(memoryAccounts: readonly MemoryAccount[]): boolean {
+    return !this.#exceeds(memoryAccounts, 1)
   }
 
-  isOverdrawn(payers: readonly Payer[]): boolean {
-    return this.#exceeds(payers, OVERDRAFT_FACTOR)
+  isOverdrawn(memoryAccounts: readonly MemoryAccount[]): boolean {
+    return this.#exceeds(memoryAccounts, OVERDRAFT_FACTOR)
   }
 
-  #exceeds(payers: readonly Payer[], factor: number): boolean {
-    return payers.some((payer) => this.#limits.exceeds('hostBytesMax', this.#scaledBytesOf(payer) / factor))
+  #exceeds(memoryAccounts: readonly MemoryAccount[], factor: number): boolean {
+    return memoryAccounts.some((account) => this.#limits.exceeds('hostBytesMax', this.#scaledBytesOf(account) / factor))
   }
 
-  #scaledBytesOf({ name, share }: Payer): number {
+  #scaledBytesOf({ name, share }: MemoryAccount): number {
     return (this.#bytes.get(name) ?? 0) / share
   }
 }

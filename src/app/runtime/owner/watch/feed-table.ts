@@ -5,14 +5,12 @@
  * Clients can multiply such feeds at will, so whoever creates one pays for its memory and CPU time. A view without
  * arguments that all callers share has only one feed. Its memory is free, and whoever changes the entity pays for
  * updating it.
- *
- * Memory is charged to payers, and CPU time to accounts. A watcher's cursor says who the watcher is.
  */
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/views/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
 import { type CpuAccount, cpuAccountsOf, NO_ACCOUNTS } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'
-import { type Payer, payersOf } from './feed-budget.js'
+import { type MemoryAccount, memoryAccountsOf } from './feed-budget.js'
 import { ViewFeed } from './view-feed.js'
 
 export type FeedServices = Pick<ShardServices, 'host' | 'newFeedName'>
@@ -22,9 +20,9 @@ interface Entry {
   /** Whether a visitor that is not logged in has chosen the feed's arguments. */
   readonly isAnonymous: boolean
   /** Empty for a shared view without arguments, because no client can multiply those. */
-  readonly payers: readonly Payer[]
-  /** Who pays for running the view after its first value. It is empty whenever `payers` is. */
-  readonly accounts: readonly CpuAccount[]
+  readonly memoryAccounts: readonly MemoryAccount[]
+  /** Who pays for running the view after its first value. It is empty whenever `memoryAccounts` is. */
+  readonly cpuAccounts: readonly CpuAccount[]
   /** The monotonic time of the first sweep after the feed's last use. Infinity if it was used since the last sweep. */
   usedMs: number
 }
@@ -58,7 +56,7 @@ export class FeedTable {
     { view, args, checkedArgs }: Omit<ViewInvocation, 'caller'>,
     cursor: ViewCursor,
   ): ViewFeed | null {
-    const [caller, , , visitor] = cursor
+    const { caller, visitor } = cursor
     const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args, checkedArgs })
     // Keys cannot collide, because the name of a caller has no slash, and is not empty.
     const key = `${invocation.caller ?? ''}/${viewKey}`
@@ -69,33 +67,33 @@ export class FeedTable {
       return existing.feed
     }
     const isAnonymous = visitor !== null && caller === null && hasArguments(invocation)
-    const payers = hasArguments(invocation) || invocation.caller !== null ? payersOf(cursor) : []
-    const isFree = payers.length === 0
-    const creator = cpuAccountsOf(caller, visitor, isFree ? 'request' : 'watch')
-    const accounts = isFree ? NO_ACCOUNTS : creator
-    if (!this.#hasRoom(payers, isAnonymous) || this.#isThrottled({ accounts: creator })) return null
+    const memoryAccounts = hasArguments(invocation) || invocation.caller !== null ? memoryAccountsOf(cursor) : []
+    const isFree = memoryAccounts.length === 0
+    const creatorCpu = cpuAccountsOf(caller, visitor, isFree ? 'request' : 'watch')
+    const cpuAccounts = isFree ? NO_ACCOUNTS : creatorCpu
+    if (!this.#hasRoom(memoryAccounts, isAnonymous) || this.#isThrottled({ cpuAccounts: creatorCpu })) return null
     const { memory, ports, cpuQuotas } = this.#shard.host
     const onResized = (growth: number) => this.#onResized(key, feed, growth)
     // The position is -1 until the feed has a value. The creator always pays for that first one.
     const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, {
       onResized,
-      meter: (evaluate) => cpuQuotas.meter(feed.recordedPosition === -1 ? creator : accounts, evaluate),
+      meter: (evaluate) => cpuQuotas.meter(feed.recordedPosition === -1 ? creatorCpu : cpuAccounts, evaluate),
     })
-    this.#entries.set(key, { feed, isAnonymous, payers, accounts, usedMs: Number.POSITIVE_INFINITY })
+    this.#entries.set(key, { feed, isAnonymous, memoryAccounts, cpuAccounts, usedMs: Number.POSITIVE_INFINITY })
     this.#anonymous += Number(isAnonymous)
-    memory.feeds.charge(payers, feed.bytes)
+    memory.feeds.charge(memoryAccounts, feed.bytes)
     return feed
   }
 
   /**
    * Updates each feed, or drops it if its creator has no CPU time left. Another watcher may then create it again. The
-   * `author` of the change pays for the shared views without arguments.
+   * writer of the change pays for the shared views without arguments.
    */
-  updateAll(author: readonly CpuAccount[], update: (feed: ViewFeed) => void): void {
+  updateAll(writerCpu: readonly CpuAccount[], update: (feed: ViewFeed) => void): void {
     for (const [key, entry] of this.#entries) {
       if (this.#isThrottled(entry)) this.#drop(key, entry)
-      else if (entry.payers.length > 0) update(entry.feed)
-      else this.#shard.host.cpuQuotas.meter(author, () => update(entry.feed))
+      else if (entry.memoryAccounts.length > 0) update(entry.feed)
+      else this.#shard.host.cpuQuotas.meter(writerCpu, () => update(entry.feed))
     }
   }
 
@@ -120,27 +118,27 @@ export class FeedTable {
         continue
       }
       const { feed } = entry
-      memory.feeds.charge(entry.payers, feed.bytes)
+      memory.feeds.charge(entry.memoryAccounts, feed.bytes)
       retained.bytes += feed.historyBytes
       if (feed.historyBytes > 0 && ports.limits.exceeds('hostBytesMax', retained.bytes)) feed.trim(0)
     }
   }
 
   /**
-   * Charges a feed's growth, or drops the feed if its payers are over budget. Another watcher with room may then create
+   * Charges a feed's growth, or drops the feed if its accounts are over budget. Another watcher with room may then create
    * it again.
    */
   #onResized(key: string, feed: ViewFeed, growth: number): void {
     const entry = this.#entries.get(key)
     if (entry?.feed !== feed) return
     const budget = this.#shard.host.memory.feeds
-    const mustDrop = growth > 0 && budget.isOverdrawn(entry.payers)
-    budget.charge(entry.payers, mustDrop ? growth - feed.bytes : growth)
+    const mustDrop = growth > 0 && budget.isOverdrawn(entry.memoryAccounts)
+    budget.charge(entry.memoryAccounts, mustDrop ? growth - feed.bytes : growth)
     if (mustDrop) this.#drop(key, entry)
   }
 
-  #isThrottled({ accounts }: Pick<Entry, 'accounts'>): boolean {
-    return this.#shard.host.cpuQuotas.isExhausted(accounts)
+  #isThrottled({ cpuAccounts }: Pick<Entry, 'cpuAccounts'>): boolean {
+    return this.#shard.host.cpuQuotas.isExhausted(cpuAccounts)
   }
 
   #drop(key: string, { isAnonymous }: Entry): void {
@@ -149,13 +147,13 @@ export class FeedTable {
     this.#anonymous -= Number(isAnonymous)
   }
 
-  #hasRoom(payers: readonly Payer[], isAnonymous: boolean): boolean {
+  #hasRoom(memoryAccounts: readonly MemoryAccount[], isAnonymous: boolean): boolean {
     const { memory, ports } = this.#shard.host
     if (ports.limits.exceeds('entityFeedsMax', this.#entries.size + 1)) return false
     // Anonymous clients may have only half of the feeds, so that they cannot lock out named callers. This is checked
     // here, at the owner, because the clients may come through many servers.
     if (isAnonymous && ports.limits.exceeds('entityFeedsMax', 2 * (this.#anonymous + 1))) return false
-    return memory.feeds.hasRoom(payers)
+    return memory.feeds.hasRoom(memoryAccounts)
   }
 }
 

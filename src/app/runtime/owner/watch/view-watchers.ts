@@ -12,6 +12,7 @@ import {
   type FeedEntry,
   LONG_POLL_MS,
   type Respond,
+  unpackViewCursor,
   type ViewCursor,
   type ViewUpdate,
   viewUpdateBytes,
@@ -20,7 +21,7 @@ import {
 import { viewKeyOf } from '../../base/view-key.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'
-import { payersOf } from './feed-budget.js'
+import { memoryAccountsOf } from './feed-budget.js'
 import { type FeedServices, FeedTable } from './feed-table.js'
 import type { ViewFeed } from './view-feed.js'
 
@@ -40,6 +41,7 @@ interface WatchedEntity {
 
 interface Poll {
   readonly request: WatchRequest
+  readonly cursors: readonly ViewCursor[]
   readonly viewKey: string
   readonly rules: PollRules
   readonly respond: Respond
@@ -65,12 +67,13 @@ export class ViewWatchers {
 
   /** Yields the watchers that are ready for their next value. */
   *waitingCursors(): Generator<ViewCursor> {
-    for (const { request } of this.#polls) yield* request.cursors
+    for (const { cursors } of this.#polls) yield* cursors
   }
 
   poll(request: WatchRequest, rules: PollRules, respond: Respond): void {
     const startedMs = this.#entity.shard.host.ports.clock.monotonicMs()
-    const poll = { request, viewKey: viewKeyOf(request), rules, respond, startedMs, idleAtDrops: null }
+    const cursors = request.cursors.map(unpackViewCursor)
+    const poll = { request, cursors, viewKey: viewKeyOf(request), rules, respond, startedMs, idleAtDrops: null }
     if (!this.#maybeRespond(poll)) this.#polls.push(poll)
   }
 
@@ -97,8 +100,7 @@ export class ViewWatchers {
   }
 
   #maybeRespond(poll: Poll): boolean {
-    const { request, viewKey, rules, respond } = poll
-    const { cursors } = request
+    const { request, cursors, viewKey, rules, respond } = poll
     const feeds: (ViewFeed | null)[] = []
     const { drops } = this.feeds
     let isReady = true
@@ -119,20 +121,20 @@ export class ViewWatchers {
     const reply = { type: 'views', updates } as const
     // This host may have lost the shard without noticing. A new watcher may already have seen a commit of the new
     // owner, and must not be shown an older state. So confirm ownership first.
-    const hasNewWatcher = cursors.some(([, name], at) => name !== feeds[at]?.name)
+    const hasNewWatcher = cursors.some((cursor, at) => cursor.feed !== feeds[at]?.name)
     if (hasNewWatcher) this.#entity.shard.confirmOwnership(() => respond(reply))
     else respond(reply)
     return true
   }
 
   /** Watchers at the same position of a feed share an update. Those that do not fit into the reply poll again. */
-  #updatesFor({ request, rules }: Poll, feeds: readonly (ViewFeed | null)[]): ViewUpdate[] {
+  #updatesFor({ cursors, rules }: Poll, feeds: readonly (ViewFeed | null)[]): ViewUpdate[] {
     const { limits } = this.#entity.shard.host.ports
     const updates = new Map<string, ViewUpdate>()
     let bytes = 0
     for (const [at, feed] of feeds.entries()) {
-      const cursor = request.cursors[at]!
-      const [, name, position] = cursor
+      const cursor = cursors[at]!
+      const { feed: name, position } = cursor
       if (feed !== null && feed.name === name && position >= feed.position) continue
       const key = feed === null ? `refused ${at}` : `${feed.name} ${position} ${name}`
       let update = updates.get(key)
@@ -157,7 +159,7 @@ export class ViewWatchers {
 
   /** Explains why a watcher has got no feed: its CPU quota is used up, or there is no room for another feed. */
   #refusal(cursor: ViewCursor): FeedEntry {
-    const [caller, , , visitor] = cursor
+    const { caller, visitor } = cursor
     const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor, 'watch'))
     if (throttled !== null) return { position: 0, outcome: encode(throttled) }
     return failureEntry({ code: 'OVERLOADED', message: this.#whyNoRoom(cursor) })
@@ -168,7 +170,7 @@ export class ViewWatchers {
     const budget = shard.host.memory.feeds
     if (budget.fullness > 1)
       return 'the host has no room for more watched lists and views; add hosts, as with maxHosts in defineApp, or raise memoryMb'
-    if (!budget.hasRoom(payersOf(cursor)))
+    if (!budget.hasRoom(memoryAccountsOf(cursor)))
       return "the lists and views that this caller or address watches have used up its share of the host's memory; watch fewer or smaller ones"
     return `${entityName(key)} is watched with too many different views, arguments and callers; let most watchers share a view that is not perCaller`
   }
@@ -180,7 +182,7 @@ export function failureEntry({ code, message }: { code: ErrorCode; message: stri
 }
 
 function entriesFor(feed: ViewFeed, cursor: ViewCursor, rules: PollRules): FeedEntry[] {
-  const [, name, position] = cursor
+  const { feed: name, position } = cursor
   if (name !== feed.name) return rules.firstEntries(feed, cursor)
   return feed.entriesAfter(position) ?? [{ position: feed.position, outcome: feed.encoded() }]
 }

@@ -23,7 +23,7 @@ import {
   partitionOf,
   type ShardPosition,
 } from '../../../model/consumer/partition.js'
-import { isChange, type StoredCommit } from '../../../model/entity/log/commit.js'
+import { changesState, type StoredCommit } from '../../../model/entity/log/commit.js'
 import {
   compareIds,
   type KeySpan,
@@ -222,10 +222,10 @@ export class SourceReader {
    */
   #commitItem(shard: number, commit: EncodedCommit, after: number, bound: Bound): SourceItem {
     const decoded = decode<StoredCommit>(commit.bytes)
-    const changes = this.#positionOf(shard).changes + (isChange(decoded) ? 1 : 0)
+    const changes = this.#positionOf(shard).changes + (changesState(decoded) ? 1 : 0)
     const partial = { ...bound, id: commit.id, revision: commit.revision }
     const item = this.#advanceTo(shard, { after, partial, changes })
-    if (!isChange(decoded)) return item
+    if (!changesState(decoded)) return item
     const isDelivered = decoded.events !== undefined || this.#consumer.withState
     return isDelivered ? { ...item, commit } : { ...item, changesStatus: true }
   }

@@ -7,7 +7,13 @@
 import type { Holdfast } from '../../../../client/types.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values/values.js'
-import type { GraphNode, Journal, JournalOutcome, JournalTurn, RunGraph } from '../../../model/workflow/api/types.js'
+import type {
+  Journal,
+  JournalOutcome,
+  JournalTurn,
+  RunDescription,
+  StepDescription,
+} from '../../../model/workflow/api/types.js'
 import { requireFunction } from '../../../model/workflow/commands/restart.js'
 import { planRestart, type RestartPlan } from '../../../model/workflow/commands/restart-plan.js'
 import { roundInputOf } from '../../../model/workflow/jobs/function-work.js'
@@ -29,7 +35,7 @@ import { missingRow, readStoredEntries, withSpilledValues } from '../journal-rea
 import { ValueStorage } from '../values/storage.js'
 
 /**
- * A `RunGraph`, the view of a run's steps, has the last this many delivered steps, or fewer if their values are large.
+ * A `RunDescription`, the view of a run's steps, has the last this many delivered steps, or fewer if their values are large.
  */
 const SHOWN_MAX = { steps: 1_000, bytes: 2 * 1024 * 1024 }
 
@@ -84,16 +90,18 @@ export async function readRestartPlan(
   return planRestart(functionRun, await readStoredEntries(db, journalIdOf(key, run), { from: 0, to: entries }), step)
 }
 
-/** Completes `graph`, which was built from the run's state alone, with the delivered steps from the journal. */
+/** Completes `description`, which was built from the run's state alone, with the delivered steps from the journal. */
 export async function withDeliveredSteps(
   db: Holdfast,
   key: EntityKey,
   run: RunState,
-  graph: RunGraph,
-): Promise<RunGraph> {
-  const steps = new Map<number, GraphNode>(allSteps(run).map(({ number }, index) => [number, graph.nodes[index]!]))
+  description: RunDescription,
+): Promise<RunDescription> {
+  const steps = new Map<number, StepDescription>(
+    allSteps(run).map(({ number }, index) => [number, description.steps[index]!]),
+  )
   // A signal that a new handler has taken from the inbox has no number, and follows the outcome of its turn.
-  const taken: [number, GraphNode][] = []
+  const taken: [number, StepDescription][] = []
   for (const { at, outcome, shown, signals = [] } of await readLastTurns(db, key, run)) {
     for (const signal of signals) taken.push([outcome?.node ?? MAIN_STEP, takenSignalOf(signal, at)])
     if (outcome === undefined) continue
@@ -106,21 +114,21 @@ export async function withDeliveredSteps(
     const step = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
     steps.set(outcome.node, outcome.value === undefined ? step : { ...step, value: outcome.value })
   }
-  const nodes = [...steps, ...taken.slice(-SHOWN_MAX.steps)].sort(([a], [b]) => a - b).map(([, step]) => step)
+  const ordered = [...steps, ...taken.slice(-SHOWN_MAX.steps)].sort(([a], [b]) => a - b).map(([, step]) => step)
   // Old steps may have been left out, so drop the edges that come from them.
-  const names = new Set(nodes.map(({ name }) => name))
+  const names = new Set(ordered.map(({ name }) => name))
   return {
-    ...graph,
-    nodes: nodes.map((step) => ({ ...step, inputs: step.inputs.filter(({ from }) => names.has(from)) })),
+    ...description,
+    steps: ordered.map((step) => ({ ...step, inputs: step.inputs.filter(({ from }) => names.has(from)) })),
   }
 }
 
-function takenSignalOf({ step: name, value }: JournalOutcome, updatedAt: number): GraphNode {
+function takenSignalOf({ step: name, value }: JournalOutcome, updatedAt: number): StepDescription {
   return { name, type: 'handler', status: 'triggered', updatedAt, inputs: [], execution: 0, failures: 0, value }
 }
 
 /** Returns the step that a turn describes. A tuple is the short form of an inline step that succeeded at once. */
-export function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
+export function shownStepOf(name: string, shown: StepDescription | PlainStep): StepDescription {
   if ('name' in shown) return shown
   const [startedAt, updatedAt, askedAfter] = shown
   const inputs = askedAfter === null ? [] : [{ from: askedAfter, isOptional: false }]

@@ -2,7 +2,7 @@
  * Reads, counts and searches workflow runs directly in the store. A run is an entity whose code is built in, so neither
  * a host nor the user's code is needed to load it.
  *
- * `RunGraph` shows the steps of both graphs and workflow functions. A function's finished steps leave the run's state,
+ * `RunDescription` shows the steps of both graphs and workflow functions. A function's finished steps leave the run's state,
  * and are then only in its journal, which is stored in separate rows. The journals of old rounds are erased.
  *
  * For searching, each shard of a workflow has an index of its runs by status and time. The shard record counts the runs
@@ -18,7 +18,7 @@ import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, entityName, type Snapshot, shardNumber } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values/values.js'
 import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/api/run-types.js'
-import type { HistoryEvent, Journal, Labels, RunGraph, RunStatus } from '../../../model/workflow/api/types.js'
+import type { HistoryEvent, Journal, Labels, RunDescription, RunStatus } from '../../../model/workflow/api/types.js'
 import { replacesRun } from '../../../model/workflow/commands/id-reuse.js'
 import { genericWorkflow } from '../../../model/workflow/definitions/definition.js'
 import { rejection, runNotFound } from '../../../model/workflow/reducers/context.js'
@@ -26,7 +26,7 @@ import { type JournalId, journalKeys } from '../../../model/workflow/rows/journa
 import { expectRunFormat, RunFormatError } from '../../../model/workflow/rows/run-format.js'
 import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
 import { describeCause } from '../../../model/workflow/steps/stuck.js'
-import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/views/run-views.js'
+import { describeRun, historyOf, type StoredHistoryEvent } from '../../../model/workflow/views/run-views.js'
 import { readTail, rethrowExpiredScan, rowsOldestFirst } from '../../base/log.js'
 import { hostsOfCluster, readRegistry } from '../../routing/registry.js'
 import { isMissingRow } from '../journal-reader.js'
@@ -45,30 +45,33 @@ const REMEMBERED_RUNS_MAX = 100_000
 const ROUND_ATTEMPTS_MAX = 10
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
-export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
+export async function readDescription(db: Holdfast, key: EntityKey): Promise<RunDescription> {
   try {
     return await readInCurrentRound(db, key, async (run) => {
-      const graph = graphOf(key.shard.type, key.id, run)
-      return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
+      const description = describeRun(key.shard.type, key.id, run)
+      return run.function === undefined ? description : withDeliveredSteps(db, key, run, description)
     })
   } catch (error) {
     if (!isMissingRow(error)) rethrowExpiredScan(error)
     // Part of the journal is gone, so show what the state alone has. Either retention is erasing the run, which starts
     // with the journal, or the journal is damaged, and an operator must still be able to see the run.
-    return readOpenGraph(db, key)
+    return readDescriptionOfOpenSteps(db, key)
   }
 }
 
 /** Like `readGraph`, but leaves out the steps that a function has finished with, and so never reads a journal. */
-export async function readOpenGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  return graphOf(key.shard.type, key.id, await readRun(db, key))
+export async function readDescriptionOfOpenSteps(db: Holdfast, key: EntityKey): Promise<RunDescription> {
+  return describeRun(key.shard.type, key.id, await readRun(db, key))
 }
 
 /** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
 export function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
   return readWithRun(db, key, (run) => {
     if (run.function !== undefined) return journalOfRun(db, key, run)
-    throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
+    throw rejection(
+      'INVALID_STATE',
+      `${key.id} is a run of a graph, which has no journal; call describe() or history()`,
+    )
   })
 }
 
@@ -165,7 +168,10 @@ export async function readStuckReason(
 ): Promise<string> {
   if (status !== 'stuck') return ''
   try {
-    const { stuckOn } = await readOpenGraph(db, { shard: { app, type, number: shardNumber(id, shards) }, id })
+    const { stuckOn } = await readDescriptionOfOpenSteps(db, {
+      shard: { app, type, number: shardNumber(id, shards) },
+      id,
+    })
     if (stuckOn === undefined) return ''
     return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
   } catch (error) {

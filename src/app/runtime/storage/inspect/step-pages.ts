@@ -8,7 +8,7 @@
  */
 import type { Reader } from '../../../../client/transactions/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
-import type { GraphNode, RunGraph } from '../../../model/workflow/api/types.js'
+import type { RunDescription, StepDescription } from '../../../model/workflow/api/types.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/rows/journal.js'
 import { allSteps, type RunState, stepAt } from '../../../model/workflow/state/run.js'
 import { MAIN_STEP } from '../../../model/workflow/state/step.js'
@@ -19,23 +19,23 @@ export const PAGE_STEPS = 100
 
 /** The steps at the positions [`from`, `to`), of `total`, in the order in which the function asked for them. */
 export interface StepPage {
-  readonly steps: readonly GraphNode[]
+  readonly steps: readonly StepDescription[]
   readonly from: number
   readonly to: number
   readonly total: number
 }
 
-/** `graph` must have been built from `run` without the journal, so that its nodes are in the order of `allSteps(run)`. */
+/** `description` must have been built from `run` without the journal, so that its steps are in the order of `allSteps(run)`. */
 export interface LoadedRun {
   readonly key: EntityKey
   readonly run: RunState
-  readonly graph: RunGraph
+  readonly description: RunDescription
 }
 
 /** The steps of a run, whose results are read only on demand. */
 interface StepList {
   readonly total: number
-  read(positions: Pick<StepPage, 'from' | 'to'>): Promise<readonly GraphNode[]>
+  read(positions: Pick<StepPage, 'from' | 'to'>): Promise<readonly StepDescription[]>
 }
 
 /** Returns the page that ends at the position `end`, by default the last page. */
@@ -46,11 +46,11 @@ export async function readStepPage(db: Reader, loaded: LoadedRun, end = Number.P
   return { steps: await list.read({ from, to }), from, to, total: list.total }
 }
 
-export async function openStepList(db: Reader, { key, run, graph }: LoadedRun): Promise<StepList> {
+export async function openStepList(db: Reader, { key, run, description }: LoadedRun): Promise<StepList> {
   const journal = journalIdOf(key, run)
   // The whole journal is needed, because any later entry can withdraw a turn.
   const turns = turnsByStep(run, await readStoredEntries(db, journal, { from: 0, to: run.function!.entries }))
-  const inState = new Map(allSteps(run).map(({ number }, index) => [number, graph.nodes[index]!]))
+  const inState = new Map(allSteps(run).map(({ number }, index) => [number, description.steps[index]!]))
   // The main step stands for the function itself, and is not listed.
   inState.delete(MAIN_STEP)
   const numbers = [...new Set([...turns.keys(), ...inState.keys()])].sort((a, b) => a - b)

@@ -27,14 +27,13 @@ import type {
   WaitOptions,
   WorkflowContext,
 } from '../../../model/workflow/api/function-types.js'
-import { runOptionsOf } from '../../../model/workflow/api/start-options.js'
+import { expectRunOptions, toStoredRunOptions } from '../../../model/workflow/api/start-options.js'
 import {
   optionsAndFunction,
   TASK_OPTION_TYPES,
   type TaskDefinition,
   taskDefinitionOf,
 } from '../../../model/workflow/api/task.js'
-import type { RunOptions } from '../../../model/workflow/api/types.js'
 import { type AddStep, compensationBuilder, stepBuilder } from '../../../model/workflow/graphs/builder.js'
 import { CHILDREN_MAX, invalid, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import type { Conditions } from './conditions.js'
@@ -49,10 +48,10 @@ const NAME_LENGTH_MAX = 200
 const SUBJECT_EXPECTED =
   'a string or number for the work that needs one answer, such as a month, an order id or ctx.runId'
 /** An inline step (`ctx.step`) has the options of a task, except the four that are named here. */
-const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
+const { version, concurrencyPerHost, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
 /** These are the options that `ctx.step` and `ctx.transaction` share. */
 const { heartbeatTimeout, ...SHARED_OPTION_TYPES } = STEP_OPTION_TYPES
-const INLINE_OPTION_TYPES = { ...STEP_OPTION_TYPES, subject: 'a string or undefined' } as const
+const INLINE_OPTION_TYPES = { ...STEP_OPTION_TYPES, subject: 'a string or a number or undefined' } as const
 const TRANSACTION_OPTION_TYPES = { ...SHARED_OPTION_TYPES, reserveFor: 'a duration or undefined' } as const
 /** These are the default and the limit of `db.transaction`. */
 const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
@@ -140,8 +139,8 @@ export function createContext(target: ContextTarget): WorkflowContext {
         (...args: unknown[]) =>
           step(`send(…).${command}`, () => {
             expectNoExtraArguments('it', args.slice(argumentsMax), ONE_VALUE)
-            if (command === 'start') runOptionsOf(args[1] as RunOptions)
-            return add({ type: 'command', target: type, command }, id, ...args)
+            const stored = command === 'start' ? storedStartArguments(args) : args
+            return add({ type: 'command', target: type, command }, id, ...stored)
           })
       return {
         start: method('start', 2),
@@ -181,8 +180,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
     patched: (name: string, subject: unknown) =>
       target.guard(`patched(${quoted(name)})`, () => {
         expectPatchName(name)
-        if (typeof subject === 'string' || Number.isFinite(subject)) return target.patched(name, String(subject))
-        throw invalidArgument('the subject', subject, SUBJECT_EXPECTED)
+        return target.patched(name, subjectTextOf(subject))
       }) ?? false,
     continueAsNew: (input: unknown, ...extra: unknown[]) =>
       target.guard('continueAsNew', () => {
@@ -357,7 +355,20 @@ function bodyOf(name: string, rest: readonly unknown[]): StepBody {
   expectOptions(options, INLINE_OPTION_TYPES)
   expectArgument('the body', body, 'a function')
   const { subject, ...taskOptions } = options
-  return Object.assign(taskDefinitionOf(stepName, taskOptions, body), { subject })
+  const text = subject === undefined ? undefined : subjectTextOf(subject)
+  return Object.assign(taskDefinitionOf(stepName, taskOptions, body), { subject: text })
+}
+
+/** A number means the same as its text, so `42` and `'42'` are one subject. */
+function subjectTextOf(subject: unknown): string {
+  if (typeof subject === 'string' || Number.isFinite(subject)) return String(subject)
+  throw invalidArgument('the subject', subject, SUBJECT_EXPECTED)
+}
+
+function storedStartArguments(args: readonly unknown[]): readonly unknown[] {
+  const [input, options] = args
+  expectRunOptions(options)
+  return options === undefined ? args : [input, toStoredRunOptions(options)]
 }
 
 /** "#" is reserved, because the repetitions of a step are named `name#2`, `name#3` and so on. */

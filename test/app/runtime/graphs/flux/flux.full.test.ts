@@ -19,7 +19,8 @@ async function tasksBy(field: 'status' | 'execution', run: Run) {
 }
 
 async function until(cluster: SimulatedCluster, run: Run, name: string, status: TaskStatus) {
-  while ((await run.graph()).nodes.find((node) => node.name === name)!.status !== status) await cluster.clock.sleep(100)
+  while ((await run.describe()).steps.find((step) => step.name === name)!.status !== status)
+    await cluster.clock.sleep(100)
 }
 
 describe("Flux's example workflows, with and without host and leader crashes", () => {
@@ -77,7 +78,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       await until(cluster, run, 't10', 'stuck')
       await run.restart('RE2', { value: 50 })
       expect(await valuesOf(run)).toMatchObject({ t3: 44, t6: 42, t9: 50 })
-      const log = (await run.history()).filter(({ node }) => node === 't3')
+      const log = (await run.history()).filter(({ step }) => step === 't3')
       expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
       // With crashes, the late result may be lost with its host.
       if (isFaultFree)
@@ -102,7 +103,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       cluster.crash('leader')
       const [killed] = await Promise.all([errorOf(start(app)), host.restart()])
       for (const error of [faultFree, killed]) expect(error).toMatch(new RegExp(`^COMMAND_FAILED: .*${problem}`))
-      expect(await errorOf(app.getRun('flow', 'x').graph())).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(app.getRun('flow', 'x').describe())).toMatch(/^NOT_FOUND/)
     })
     await cluster.verify()
   })
@@ -127,7 +128,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       const runs = [await start(app, 'ann'), await start(app, 'bob')]
       for (const run of runs) {
         await until(cluster, run, 'askSupport', 'completed')
-        expect((await run.graph()).nodes.slice(2).map(({ status }) => status)).toEqual([
+        expect((await run.describe()).steps.slice(2).map(({ status }) => status)).toEqual([
           'pending',
           'pending',
           'pending',

@@ -57,7 +57,7 @@ async function runScript(
     (context, ms) => {
       const name = `${context.idempotencyKey}/${context.attempt}`
       const start = (starts.get(name) ?? 0) + 1
-      const nowMs = cluster.clock.now()
+      const nowMs = cluster.clock.nowMs()
       starts.set(name, start)
       // An attempt that keeps losing its host is stuck by design, so let it finish on its third start.
       if (start >= 3) sparedUntilMs[at] = Math.max(sparedUntilMs[at]!, nowMs + ms + DOWN_MS)
@@ -80,7 +80,7 @@ async function runScript(
 /** Waits until the run is completed, and returns its nodes without their times. */
 export async function finalNodes(run: Run) {
   await run.result()
-  return (await run.graph()).nodes.map(({ name, type, status, value, execution }) => ({
+  return (await run.describe()).steps.map(({ name, type, status, value, execution }) => ({
     name,
     type,
     status,

@@ -1,8 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { RejectedError, type Run, type RunGraph, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import {
+  RejectedError,
+  type Run,
+  type RunDescription,
+  type WorkflowContext,
+  workflow,
+} from '../../../../../src/app/index.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../fixtures.js'
+import { descriptionWhen, hasStep, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../fixtures.js'
 
 interface Account {
   seats: number
@@ -30,7 +36,7 @@ function withPlan(setup: Setup, body: (fixture: Fixture) => Promise<void>): Prom
   const start = async (scenario: Scenario) => {
     const { app, cluster, hosts } = scenario
     const run = await app.start('plan')
-    await graphWhen(cluster, run, ({ nodes }) => nodes.some(({ type }) => type === 'timer'))
+    await descriptionWhen(cluster, run, ({ steps }) => steps.some(({ type }) => type === 'timer'))
     const deploy = (next: Setup) => hosts[0]!.restart({ modules: [planOf(next)] })
     const billed = () => run.result({ timeout: '2m' })
     await body({ ...scenario, run, deploy, billed })
@@ -59,19 +65,19 @@ describe('a new handler', () => {
       await run.signal('pause')
       await cluster.clock.sleep('1s')
       await deploy(pausable)
-      const graph = await graphWhen(cluster, run, ({ unreadSignals }) => unreadSignals?.length === 0)
-      expect(graph).toMatchObject({ status: 'running', published: { isPaused: true } })
+      const description = await descriptionWhen(cluster, run, ({ unreadSignals }) => unreadSignals?.length === 0)
+      expect(description).toMatchObject({ status: 'running', published: { isPaused: true } })
     }))
 
   it('that a patch hides from a run is reported, and gets its signals once the patch is removed', () =>
     withPlan(nothing, async ({ run, cluster, deploy, billed }) => {
       await deploy((ctx, account) => ctx.patched('pause', ctx.runId) && pausable(ctx, account))
-      const graph = await graphWhen(
+      const description = await descriptionWhen(
         cluster,
         run,
         ({ status, warnings }) => warnings !== undefined || status !== 'running',
       )
-      expect(String(graph.warnings)).toMatch(/signal pause is behind a patch.*outside/)
+      expect(String(description.warnings)).toMatch(/signal pause is behind a patch.*outside/)
       await run.signal('pause')
       await deploy(pausable)
       expect(await billed()).toBe(0)
@@ -81,10 +87,10 @@ describe('a new handler', () => {
     withHost([ownerOf(planOf(nothing))], async ({ app, cluster, addHost }) => {
       const worker = await addHost([workerOf(planOf(nothing))])
       const run = await app.start('plan')
-      await graphWhen(cluster, run, hasStep('pause'))
+      await descriptionWhen(cluster, run, hasStep('pause'))
       await worker.close()
       await run.signal('pause')
-      await graphWhen(cluster, run, hasStep('pause', 'triggered'))
+      await descriptionWhen(cluster, run, hasStep('pause', 'triggered'))
       await addHost([workerOf(planOf(pausable))])
       expect(await run.result()).toBe(0)
     }))
@@ -207,8 +213,8 @@ describe('a bug in the handler of an update', () => {
       handlerOf((ctx, seats) => ctx.step('quote', () => {}).then(() => check(seats))),
       async ({ run, cluster, deploy, billed }) => {
         const answer = errorOf(run.update('seats', 20, { timeout: '5m' }))
-        const { nodes } = await graphWhen(cluster, run, hasStep('function', 'retrying'))
-        expect(nodes[0]!.error).toMatch(/JSON.*to refuse the update seats, throw RejectedError/)
+        const { steps } = await descriptionWhen(cluster, run, hasStep('function', 'retrying'))
+        expect(steps[0]!.error).toMatch(/JSON.*to refuse the update seats, throw RejectedError/)
         await deploy(handlerOf((ctx) => ctx.step('quote', () => {})))
         expect([await answer, await billed()]).toEqual(['no error', 20])
       },
@@ -218,23 +224,23 @@ describe('a bug in the handler of an update', () => {
 describe('a rollback heals, without a retry, a run that is stuck in its first turn', () => {
   const broken = () => JSON.parse('{')
   const isStuck = hasStep('function', 'stuck')
-  const isCompleted = ({ status }: RunGraph) => status === 'completed'
+  const isCompleted = ({ status }: RunDescription) => status === 'completed'
 
   it('under the same version', () =>
     withHost([planOf(broken)], async ({ app, cluster, hosts }) => {
       const run = await app.start('plan')
-      await graphWhen(cluster, run, isStuck)
+      await descriptionWhen(cluster, run, isStuck)
       await hosts[0]!.restart({ modules: [planOf(nothing)] })
-      expect((await graphWhen(cluster, run, isCompleted)).result).toBe(1)
+      expect((await descriptionWhen(cluster, run, isCompleted)).result).toBe(1)
     }))
 
   it('under the version with which it was started', () => {
     const second = workflow('plan', { shards: 1, version: 2 }, async () => broken())
     return withHost([planOf(nothing), second], async ({ app, cluster, hosts }) => {
       const run = await app.start('plan')
-      await graphWhen(cluster, run, isStuck)
+      await descriptionWhen(cluster, run, isStuck)
       await hosts[0]!.restart({ modules: [planOf(nothing)] })
-      expect(await graphWhen(cluster, run, isCompleted)).toMatchObject({ result: 1, version: 1 })
+      expect(await descriptionWhen(cluster, run, isCompleted)).toMatchObject({ result: 1, version: 1 })
     })
   })
 
@@ -244,9 +250,9 @@ describe('a rollback heals, without a retry, a run that is stuck in its first tu
     return withHost([ownerOf(first)], async ({ app, cluster, hosts }) => {
       const run = await app.start(first, false)
       await hosts[0]!.restart({ modules: [first, second] })
-      await graphWhen(cluster, run, isStuck)
+      await descriptionWhen(cluster, run, isStuck)
       await hosts[0]!.restart({ modules: [first] })
-      expect(await graphWhen(cluster, run, isCompleted)).toMatchObject({ result: true, version: 1 })
+      expect(await descriptionWhen(cluster, run, isCompleted)).toMatchObject({ result: true, version: 1 })
     })
   })
 })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { graphWhen, withHost } from '../fixtures.js'
+import { descriptionWhen, withHost } from '../fixtures.js'
 
 type Wait = (ctx: WorkflowContext, options: { timeout?: number }) => Promise<unknown>
 
@@ -23,6 +23,6 @@ it.each<[string, Wait]>([
     await hosts[0]!.restart({ modules: [claimOf(wait, () => false)] })
     expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^STUCK.*has timed out.*ctx.patched/)
     await hosts[0]!.restart({ modules: [claimOf(wait, (ctx) => !ctx.patched('no expiry', ctx.runId))] })
-    expect((await graphWhen(cluster, run, ({ status }) => status === 'completed')).result).toBe('expired')
+    expect((await descriptionWhen(cluster, run, ({ status }) => status === 'completed')).result).toBe('expired')
   }),
 )

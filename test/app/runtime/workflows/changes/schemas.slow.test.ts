@@ -15,7 +15,7 @@ import type { RunHandle } from '../../../../../src/app/runtime/caller/run.js'
 import { replayOpenRuns } from '../../../../../src/platform/deploy/replay-check.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { graphWhen, hasStep, withHost, workerOf } from '../fixtures.js'
+import { descriptionWhen, hasStep, withHost, workerOf } from '../fixtures.js'
 
 const echo = task('echo', (_, value: unknown) => value)
 const clock = { defer: queueMicrotask, monotonicMs: () => 0 }
@@ -62,7 +62,7 @@ describe('under a changed schema, an open run', () => {
         if (place === 'input of a later round') await run.signal('again')
         if (place.endsWith('signal')) await run.signal('item', sent)
         if (place === 'update') await run.update('item', sent)
-        await graphWhen(cluster, run, hasStep('go'))
+        await descriptionWhen(cluster, run, hasStep('go'))
 
         const modules = [orderOf(place, after), echo]
         const { diverged } = await replayOpenRuns({ db: cluster.db, app: 'test', clock }, modules, 'all')
@@ -72,7 +72,7 @@ describe('under a changed schema, an open run', () => {
         await cluster.clock.sleep('10s')
         await run.signal('go')
         expect(await run.result()).toEqual(before.parse(sent))
-        expect(String((await run.graph()).warnings ?? '')).toMatch(report)
+        expect(String((await run.describe()).warnings ?? '')).toMatch(report)
       }),
     )
   })
@@ -94,7 +94,7 @@ describe('a message to a run whose version its owner lacks', () => {
       await hosts[0]!.restart({ modules: [functionOf(2, Amount)] })
       const send = (data: unknown) => {
         if (kind === 'signal' || kind === 'update') return run[kind]('tip', data)
-        return app.start('tip', undefined, { id: 'a', signal: { name: 'tip', data } })
+        return app.start('tip', undefined, { id: 'a', withSignal: { name: 'tip', data } })
       }
       expect(await errorOf(send(1))).toMatch(/version 1, whose schemas are not hosted/)
       await addHost([workerOf(functionOf(1, cents))])
@@ -111,7 +111,7 @@ describe('a message to a run whose version its owner lacks', () => {
       await run.signal('tip', 1, { idempotencyKey: 'a' })
       await hosts[0]!.restart({ modules: [planOf(2)] })
       await run.signal('tip', 1, { idempotencyKey: 'a' })
-      expect((await run.graph()).unreadSignals).toHaveLength(1)
+      expect((await run.describe()).unreadSignals).toHaveLength(1)
     })
   })
 
@@ -145,7 +145,7 @@ describe('a run that continues as new', () => {
 
   function withNewVersion(options: WorkflowOptions, body: (run: Run) => Promise<void>, rounds = 2) {
     return withHost([first], async ({ app, hosts }) => {
-      const run = await app.start('plan', { price: 2 }, { signal: { name: 'tip', data: 1 } })
+      const run = await app.start('plan', { price: 2 }, { withSignal: { name: 'tip', data: 1 } })
       await hosts[0]!.restart({ modules: [first, planOf({ input: WithSeats, ...options })] })
       for (let round = 0; round <= rounds; round++) await run.signal('next', round < rounds)
       await body(run)
@@ -163,7 +163,7 @@ describe('a run that continues as new', () => {
     ['stays if one is missing', { version: 3, migrations: { 1: addSeats } }, { version: 1, result: { price: 200 } }],
   ])('%s', (_, options, expected) =>
     withNewVersion(options, async (run) => {
-      expect({ result: await run.result(), version: (await run.graph()).version }).toEqual(expected)
+      expect({ result: await run.result(), version: (await run.describe()).version }).toEqual(expected)
     }),
   )
 
@@ -172,14 +172,14 @@ describe('a run that continues as new', () => {
       { version: 2, migrations: { 1: addSeats }, signals: { next: z.boolean(), tip: z.number() } },
       async (run) => {
         expect(await run.result()).toEqual({ price: 200 })
-        expect(String((await run.graph()).warnings)).toMatch(/stays on version 1 until it has read tip/)
+        expect(String((await run.describe()).warnings)).toMatch(/stays on version 1 until it has read tip/)
       },
     ))
 
   it('gets a warning if its migration leaves out a new field', () =>
     withNewVersion({ version: 2, migrations: { 1: double } }, async (run) => {
       await run.result()
-      expect(String((await run.graph()).warnings)).toMatch(/the migrated input lacks seats/)
+      expect(String((await run.describe()).warnings)).toMatch(/the migrated input lacks seats/)
     }))
 
   it('needs its migration for as long as the round lasts', () =>
@@ -203,10 +203,10 @@ it('a rollback from a broken version parses the input and the signals that no co
     JSON.parse('{'),
   )
   return withHost([broken], async ({ app, cluster, hosts }) => {
-    const run = await app.start('order', { price: 1 }, { signal: { name: 'item', data: { price: 2 } } })
-    await graphWhen(cluster, run, hasStep('function', 'stuck'))
+    const run = await app.start('order', { price: 1 }, { withSignal: { name: 'item', data: { price: 2 } } })
+    await descriptionWhen(cluster, run, hasStep('function', 'stuck'))
     await hosts[0]!.restart({ modules: [first] })
-    const { result } = await graphWhen(cluster, run, ({ status }) => status === 'completed')
+    const { result } = await descriptionWhen(cluster, run, ({ status }) => status === 'completed')
     expect(result).toEqual([{ price: 100 }, { price: 200 }])
   })
 })
@@ -220,10 +220,10 @@ it.each([
   return withHost([broken], async ({ app, cluster, hosts }) => {
     const checked = { input: checkedHashOf({ price: 100 }), message: undefined }
     const run = await (app.getRun('order', 'a') as RunHandle).forClient({ checked }).start(input, {})
-    await graphWhen(cluster, run, hasStep('function', 'stuck'))
+    await descriptionWhen(cluster, run, hasStep('function', 'stuck'))
     await hosts[0]!.restart({ modules: [first] })
     await cluster.clock.sleep('2m')
-    expect(await run.graph()).toMatchObject({ version })
+    expect(await run.describe()).toMatchObject({ version })
   })
 })
 
@@ -236,7 +236,7 @@ it('a later round that has another shape than the first is not reported', () => 
     phase === 'trial' ? ctx.continueAsNew({ phase: 'paid' }) : ctx.waitForSignal('end'),
   )
   return withHost([plan], async ({ app, cluster }) => {
-    await graphWhen(cluster, await app.start(plan, { phase: 'trial' }), hasStep('end'))
+    await descriptionWhen(cluster, await app.start(plan, { phase: 'trial' }), hasStep('end'))
     expect(await replayOpenRuns({ db: cluster.db, app: 'test', clock }, [plan], 'all')).toMatchObject({
       checked: 1,
       diverged: [],

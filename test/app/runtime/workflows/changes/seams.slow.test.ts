@@ -6,7 +6,7 @@ import { fn, RejectedError, workflow } from '../../../../../src/app/index.js'
 import { keys } from '../../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../../entities/fixtures.js'
 import { Ledger } from '../endings/fixtures.js'
-import { graphWhen, hasStep, ownerOf, PRODUCTION, withHost, workerOf } from '../fixtures.js'
+import { descriptionWhen, hasStep, ownerOf, PRODUCTION, withHost, workerOf } from '../fixtures.js'
 
 const cents = z.number().transform((dollars) => 100 * dollars)
 const Old = z.object({ price: cents })
@@ -21,8 +21,12 @@ it('a successor parses its own input, and keeps the signals as its version has p
     })
   return withHost([orderOf(Old), Ledger], async ({ app, cluster, hosts }) => {
     for (const price of [1, 2])
-      await app.start('order', { price: 5 }, { id: 'a', reuseId: 'ifEnded', signal: { name: 'item', data: { price } } })
-    await graphWhen(cluster, app.getRun('order', 'a'), hasStep('end'))
+      await app.start(
+        'order',
+        { price: 5 },
+        { id: 'a', reuseId: 'ifEnded', withSignal: { name: 'item', data: { price } } },
+      )
+    await descriptionWhen(cluster, app.getRun('order', 'a'), hasStep('end'))
     await hosts[0]!.restart({ modules: [orderOf(New), Ledger] })
     for (const _ of upTo(2)) {
       await app.getRun('order', 'a').signal('end')
@@ -44,7 +48,7 @@ it('a handler that a deploy has added gets a signal ahead of the timeout on whic
   return withHost([ownerOf(idleOf(false))], async ({ app, cluster, addHost }) => {
     const worker = await addHost([workerOf(idleOf(false))])
     const run = await app.start('idle')
-    await graphWhen(cluster, run, hasStep('condition'))
+    await descriptionWhen(cluster, run, hasStep('condition'))
     await worker.close()
     await cluster.clock.sleep('6s')
     await run.signal('item')

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { NonRetryableError, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { graphWhen, hasStep, Wallet, withHost } from '../fixtures.js'
+import { descriptionWhen, hasStep, Wallet, withHost } from '../fixtures.js'
 
 type Ask = (ctx: WorkflowContext, item: string) => Promise<unknown>
 
@@ -56,7 +56,7 @@ it('a run goes on after an operator has completed its map without a value', () =
   const order = orderOf((ctx) => ctx.map(broken, [undefined]), ['pen'])
   return withHost([order, broken], async ({ app, cluster }) => {
     const run = await app.start(order)
-    await graphWhen(cluster, run, hasStep('broken', 'stuck'))
+    await descriptionWhen(cluster, run, hasStep('broken', 'stuck'))
     await run.complete('broken', undefined)
     expect(await errorOf(run.result())).toBe('no error')
   })

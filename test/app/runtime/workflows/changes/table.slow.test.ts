@@ -65,7 +65,7 @@ async function goThroughDeploys({ app, cluster, hosts }: Scenario): Promise<void
   }
   const tick = (position?: Position) => forAll((run) => run.signal('tick'), position)
   const sendNewMessages = () => forAll((run, { change }) => change.after?.(run))
-  const noteErrors = () => forAll(async (run, { errors }) => errors.push((await run.graph()).nodes[0]!.error))
+  const noteErrors = () => forAll(async (run, { errors }) => errors.push((await run.describe()).steps[0]!.error))
   const deploy = (stage: Stage) => hosts[0]!.restart({ modules: modulesOf(stage) })
 
   await forAll((_, { type, id, position }) =>

@@ -43,7 +43,7 @@ function inFourthRound(how: 'child' | 'map' | 'large child', body: (fixture: Fix
 }
 
 async function openChildOf({ app }: Scenario, run: Run): Promise<Run> {
-  const [id] = (await run.graph()).nodes.flatMap(({ children }) => children?.open ?? [])
+  const [id] = (await run.describe()).steps.flatMap(({ children }) => children?.open ?? [])
   return app.getRun(survey, id!)
 }
 
@@ -58,7 +58,7 @@ describe.each(['child', 'map'] as const)('a %s that nothing awaits lets its pare
     inFourthRound(how, async ({ run, child, cluster }) => {
       await end(run)
       await cluster.clock.sleep('1s')
-      expect((await child.graph()).status).toBe(status)
+      expect((await child.describe()).status).toBe(status)
     }),
   )
 
@@ -67,7 +67,7 @@ describe.each(['child', 'map'] as const)('a %s that nothing awaits lets its pare
       await child.signal('end', 'fail')
       await cluster.clock.sleep('1s')
       const warnings = [expect.stringMatching(/survey#round-0 failed after its round had ended.*told to fail/)]
-      expect(await run.graph()).toMatchObject({ status: 'running', warnings })
+      expect(await run.describe()).toMatchObject({ status: 'running', warnings })
     }))
 })
 

@@ -15,7 +15,7 @@ export const Ledger = entity(
 )
 
 /** The data of the signals that a run shows as unread or discarded. */
-export async function shownSignalsOf(run: Pick<Run, 'graph'>): Promise<unknown[]> {
-  const { unreadSignals = [], discardedSignals } = await run.graph()
+export async function shownSignalsOf(run: Pick<Run, 'describe'>): Promise<unknown[]> {
+  const { unreadSignals = [], discardedSignals } = await run.describe()
   return [...(discardedSignals?.last ?? []), ...unreadSignals].map(({ value }) => value)
 }

@@ -29,7 +29,7 @@ function withDebounce(finish: Finish, body: (fixture: Fixture) => Promise<void>)
   const start = async (scenario: Scenario) => {
     const { app, cluster } = scenario
     const send = (data: unknown) =>
-      app.start(digest, undefined, { id: 'ann', reuseId: 'ifEnded', signal: { name: 'item', data } })
+      app.start(digest, undefined, { id: 'ann', reuseId: 'ifEnded', withSignal: { name: 'item', data } })
     const mailed = () => cluster.clock.sleep('30s').then(() => app.entity(Ledger, 'ann').query('entries'))
     await send(1)
     await cluster.clock.sleep('2s')
@@ -73,7 +73,7 @@ describe('the signals that a handler takes during a step', () => {
       const run = app.getRun('digest', 'ann')
       await send(2)
       expect([await mailed(), await shownSignalsOf(run)]).toEqual([[1], []])
-      expect(String((await run.graph()).warnings)).toMatch(/item.*may have had no effect.*remove the handler/)
+      expect(String((await run.describe()).warnings)).toMatch(/item.*may have had no effect.*remove the handler/)
     }),
   )
 })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { NonRetryableError, type Run, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { graphWhen, hasStep, type Scenario, withHost } from '../fixtures.js'
+import { descriptionWhen, hasStep, type Scenario, withHost } from '../fixtures.js'
 import { Ledger } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => Promise<unknown>
@@ -87,7 +87,7 @@ async function outcomeOf({ app, cluster }: Scenario, branch: string, sequel: str
   await SEQUELS[sequel]!.interfere?.(run)
   await cluster.clock.sleep('30s')
   const entries = await app.entity(Ledger, id).query('entries')
-  return `${id}: ${(await run.graph()).status} with ${entries.join(', ')}`
+  return `${id}: ${(await run.describe()).status} with ${entries.join(', ')}`
 }
 
 it.each([
@@ -123,7 +123,7 @@ describe('the compensation of a loser', () => {
     return withHost([order, refund, Ledger], async ({ app, cluster }) => {
       pause = () => cluster.clock.sleep('2s')
       const run = await app.start(order)
-      const { warnings } = await graphWhen(cluster, run, ({ status }) => status === 'completed')
+      const { warnings } = await descriptionWhen(cluster, run, ({ status }) => status === 'completed')
       expect([events, warnings]).toEqual([[{ status: 'completed', value: 'receipt' }], undefined])
       expect(await app.entity(Ledger, run.id).query('entries')).toEqual(['charge'])
     })
@@ -145,12 +145,12 @@ describe('the compensation of a loser', () => {
     )
     return withHost([order, refund, Ledger], async ({ app, cluster }) => {
       const run = await app.start(order)
-      const { stuckOn } = await graphWhen(cluster, run, ({ status }) => status === 'stuck')
+      const { stuckOn } = await descriptionWhen(cluster, run, ({ status }) => status === 'stuck')
       expect(stuckOn).toMatchObject({ step: 'refund' })
       isDown = false
       await run.retry()
-      const graph = await graphWhen(cluster, run, ({ status }) => status === 'completed')
-      expect(hasStep('refund', 'completed')(graph)).toBe(true)
+      const description = await descriptionWhen(cluster, run, ({ status }) => status === 'completed')
+      expect(hasStep('refund', 'completed')(description)).toBe(true)
     })
   })
 

@@ -48,8 +48,8 @@ async function untilAccepted({ cluster }: Scenario, send: () => Promise<unknown>
   while (await send().then(() => false, isFull)) await cluster.clock.sleep('1s')
 }
 
-async function roundOf(run: Pick<Run, 'graph'>): Promise<number | undefined> {
-  return (await run.graph()).round
+async function roundOf(run: Pick<Run, 'describe'>): Promise<number | undefined> {
+  return (await run.describe()).round
 }
 
 describe('past its first round,', () => {
@@ -75,7 +75,7 @@ describe('past its first round,', () => {
   it('auction closes once, at its last deadline', () =>
     withRecipes(async (world) => {
       const { app, cluster, requests } = world
-      const fromNow = (ms: number) => new Date(cluster.clock.now() + ms)
+      const fromNow = (ms: number) => new Date(cluster.clock.nowMs() + ms)
       const run = await app.start(recipes.auction, fromNow(600_000))
       await sendBusily(ROUND_STEPS + 100, () => untilAccepted(world, () => run.signal('move', fromNow(600_000))), 50)
       const end = fromNow(30_000)
@@ -99,7 +99,7 @@ describe('past its first round,', () => {
       const months = ROUND_STEPS / 2 + 50
       const run = await app.start(recipes.subscription, {
         customer: 'ann',
-        due: new Date(cluster.clock.now() + 86_400_000),
+        due: new Date(cluster.clock.nowMs() + 86_400_000),
       })
       // A signal with `false` ends a month as its timeout does, and saves the simulation two centuries.
       await sendBusily(months, () => untilAccepted(world, () => run.signal('unsubscribe', false)), 50)
@@ -177,7 +177,7 @@ describe('50 concurrent runs of', () => {
       },
       1,
     ],
-    ['rental', ({ app }) => app.invoke(rental, undefined, { signal: { name: 'return' } }), 'returned'],
+    ['rental', ({ app }) => app.invoke(rental, undefined, { withSignal: { name: 'return' } }), 'returned'],
   ])('%s each give their result', (_, drive, expected) =>
     withRecipes(async (world) => {
       const results = await Promise.all(upTo(50).map((index) => drive(world, `run-${index}`)))

@@ -7,7 +7,7 @@ import { forever, note, withProgram } from '../program-fixtures.js'
 import { Ledger, shownSignalsOf } from './fixtures.js'
 
 const IDLE_MS = 200
-const withItem = (data: unknown) => ({ id: 'ann', reuseId: 'ifEnded', signal: { name: 'item', data } }) as const
+const withItem = (data: unknown) => ({ id: 'ann', reuseId: 'ifEnded', withSignal: { name: 'item', data } }) as const
 const record = (ctx: WorkflowContext, ...items: unknown[]) => ctx.call(Ledger, 'ann').add(...items)
 
 /** Ways to write a run that ends when no item has come for a while. */
@@ -143,7 +143,7 @@ describe('a successor', () => {
         await app.start(once, input, { ...withItem(item), ...shared, fairnessKey: input })
       await cluster.clock.sleep('5s')
       expect(await app.entity(Ledger, 'ann').query('entries')).toEqual(['a reads 0', 'b reads 1', 'c reads 2'])
-      expect(await app.getRun(once, 'ann').graph()).toMatchObject({ labels: shared.labels, fairnessKey: 'c' })
+      expect(await app.getRun(once, 'ann').describe()).toMatchObject({ labels: shared.labels, fairnessKey: 'c' })
       expect(await errorOf(app.start(once, 'd', { ...withItem(3), owner: 'bob' }))).toMatch(/somebody else/)
       expect(await errorOf(app.start(once, 'd', withItem(3)))).toMatch(/has an owner/)
     }))
@@ -151,7 +151,10 @@ describe('a successor', () => {
   it('recognizes the retries of the signals that it and its predecessor have received', () =>
     withHost([once, Ledger], async ({ app, cluster }) => {
       const send = (item: number) =>
-        app.start(once, 'a', { ...withItem(item), signal: { name: 'item', data: item, idempotencyKey: `key ${item}` } })
+        app.start(once, 'a', {
+          ...withItem(item),
+          withSignal: { name: 'item', data: item, idempotencyKey: `key ${item}` },
+        })
       for (const _ of upTo(3)) {
         await Promise.all([send(1), send(2)])
         await cluster.clock.sleep('1500ms')
@@ -174,7 +177,7 @@ describe('a successor', () => {
       const run = await app.start(once, 'a', withItem(1))
       await app.start('once', '', withItem(2))
       await cluster.clock.sleep('5s')
-      expect((await run.graph()).unreadSignals).toEqual([{ name: 'item', value: 2 }])
+      expect((await run.describe()).unreadSignals).toEqual([{ name: 'item', value: 2 }])
       expect((await run.history()).at(-1)?.error).toMatch(/do not start a new run.*the input/)
     }))
 
@@ -195,7 +198,7 @@ describe('a successor', () => {
       await app.start(parent, false, withItem(1))
       await cluster.skip('5m')
       expect(await errorOf(run.delete())).toMatch(/children is still open/)
-      expect((await run.graph()).unreadSignals).toEqual([{ name: 'item', value: 1, awaitsSuccessor: true }])
+      expect((await run.describe()).unreadSignals).toEqual([{ name: 'item', value: 1, awaitsSuccessor: true }])
       await app.getRun(forever, 'child').signal('end')
       await cluster.clock.sleep('1s')
       expect(await app.entity(Ledger, 'ann').query('entries')).toEqual([1])
@@ -216,7 +219,7 @@ describe('a signal is listed as discarded', () => {
         expect(await errorOf(run.restart('note'))).toMatch(/^INVALID_STATE.*would forget.*from item on/)
         await run.restart('note', { force: true })
         const last = [1, 2].map((value) => ({ name: 'item', value, reason: 'restarted' }))
-        expect((await run.graph()).discardedSignals).toMatchObject({ total: 2, last })
+        expect((await run.describe()).discardedSignals).toMatchObject({ total: 2, last })
       },
     ))
 
@@ -227,7 +230,7 @@ describe('a signal is listed as discarded', () => {
         await Promise.all([...upTo(120), 'x'.repeat(50_000)].map((item) => run.signal('item', item)))
         await run.terminate()
         await run.restart({ force: true })
-        const { total, last } = (await run.graph()).discardedSignals!
+        const { total, last } = (await run.describe()).discardedSignals!
         expect([total, last.length]).toEqual([121, 100])
         expect(last.slice(-2)).toMatchObject([{ value: upTo(120).at(-1), reason: 'replaced' }, { isTruncated: true }])
       },
@@ -241,7 +244,7 @@ describe('a signal is listed as discarded', () => {
       await run.signal('item', 1)
       await run.signal('go')
       await run.result()
-      expect((await run.graph()).discardedSignals?.last).toMatchObject([{ value: 1, reason: 'skipped' }])
+      expect((await run.describe()).discardedSignals?.last).toMatchObject([{ value: 1, reason: 'skipped' }])
     })
   })
 })

@@ -69,7 +69,7 @@ interface Target {
 
 const workflowOf = ({ type }: Target) => WORKFLOWS.find((each) => each.type === type)!
 const successorOf = ({ id }: Target): Input => ({ id, role: 'successor' })
-const optionsWith = (reuseId: IdReuse) => ({ signal: MESSAGE, reuseId, owner: OWNER })
+const optionsWith = (reuseId: IdReuse) => ({ withSignal: MESSAGE, reuseId, owner: OWNER })
 
 const Relay = entity(
   'relay',
@@ -128,7 +128,7 @@ const ENDINGS: Record<string, Ending> = {
     passesOn: [],
     async end(run) {
       await run.signal('end', 'fail slowly')
-      while ((await run.graph()).endingAs === undefined) await errorOf(run.result({ timeout: '1s' }))
+      while ((await run.describe()).endingAs === undefined) await errorOf(run.result({ timeout: '1s' }))
       await run.cancel()
     },
   },

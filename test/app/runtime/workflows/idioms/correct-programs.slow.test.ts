@@ -20,7 +20,10 @@ async function outcomesOf({ cluster, hosts, addHost }: Scenario, runs: readonly 
   await cluster.clock.sleep('10s')
   await addHost(modules)
   await hosts[0]!.close()
-  const outcomeOf = async (run: Run) => [await run.result({ timeout: '1m' }), ...((await run.graph()).warnings ?? [])]
+  const outcomeOf = async (run: Run) => [
+    await run.result({ timeout: '1m' }),
+    ...((await run.describe()).warnings ?? []),
+  ]
   return Promise.all(runs.map(outcomeOf))
 }
 
@@ -129,7 +132,9 @@ describe('helpers and wrappers around ctx', () => {
       Object.values(module.exports.PROGRAMS).map((program, at) => workflow(`program${at}`, { shards: 1 }, program))
     return withHost(modulesOf(), async (scenario) => {
       const signal = { name: 'pause', data: 'holiday' }
-      const runs = await Promise.all(modulesOf().map(({ type }) => scenario.app.start(type, undefined, { signal })))
+      const runs = await Promise.all(
+        modulesOf().map(({ type }) => scenario.app.start(type, undefined, { withSignal: signal })),
+      )
       const plain = Object.values(PROGRAMS).map(async (program) => [await program(plainContext(scenario.cluster))])
       expect(await outcomesOf(scenario, runs, modulesOf())).toEqual(await Promise.all(plain))
     })

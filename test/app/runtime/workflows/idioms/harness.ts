@@ -109,7 +109,7 @@ async function observePlain(program: Program, clock: VirtualClock): Promise<Obse
 
 async function observeRun(run: Run, { effects }: Service): Promise<Observation> {
   const { result, reports } = await outcomeOf(run.result())
-  const { warnings = [] } = await run.graph()
+  const { warnings = [] } = await run.describe()
   return { result, effects, reports: [...reports, ...warnings] }
 }
 

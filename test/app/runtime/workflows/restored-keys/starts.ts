@@ -477,7 +477,7 @@ export const REPEATED_STARTS: RestoreCase[] = [
         for (;;) await ctx.run(charge, await ctx.waitForSignal<string>('buy'))
       }),
     ],
-    lost: forArrivals((app, data) => app.start('flow', undefined, { id, signal: { name: 'buy', data } })),
+    lost: forArrivals((app, data) => app.start('flow', undefined, { id, withSignal: { name: 'buy', data } })),
     charged: ['a', 'b'],
   },
   {

@@ -35,7 +35,7 @@ describe.each(Object.entries(UNSTABLE))('a step without a subject that reads its
     withHost([flowOf(body)], async ({ app }) => {
       const run = await app.start('flow')
       expect(await errorOf(run.result())).toContain(ADVICE)
-      expect((await run.graph()).status).toBe('stuck')
+      expect((await run.describe()).status).toBe('stuck')
     }))
 
   it('gets the key in production, and its run one warning', () =>
@@ -44,7 +44,7 @@ describe.each(Object.entries(UNSTABLE))('a step without a subject that reads its
       async ({ app }) => {
         const run = await app.start('flow')
         expect(await run.result()).toMatch(KEY)
-        expect((await run.graph()).warnings).toEqual([expect.stringContaining(ADVICE)])
+        expect((await run.describe()).warnings).toEqual([expect.stringContaining(ADVICE)])
       },
       PRODUCTION,
     ))

@@ -64,7 +64,7 @@ pattern('mutex: one run grants a lock to the others in turn', async ({ app, host
     return ctx.continueAsNew()
   })
   const user = workflow('user', async (ctx) => {
-    await ctx.send(lock, 'printer').start(undefined, { signal: { name: 'acquire', data: ctx.runId } })
+    await ctx.send(lock, 'printer').start(undefined, { withSignal: { name: 'acquire', data: ctx.runId } })
     await ctx.waitForSignal('granted')
     await ctx.step('enter', post('enter'))
     await ctx.sleep('print', '2s')

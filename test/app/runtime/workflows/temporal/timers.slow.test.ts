@@ -7,7 +7,7 @@ const pattern = onSharedCluster()
 
 pattern('sleep-for-days: a monthly loop ends on a signal', async ({ cluster, app, host, crash, requests }) => {
   await host(subscription)
-  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.now()) })
+  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.nowMs()) })
   await cluster.skip('31d')
   await crash()
   await run.signal('unsubscribe')
@@ -17,7 +17,7 @@ pattern('sleep-for-days: a monthly loop ends on a signal', async ({ cluster, app
 
 pattern('sleep-for-days: a late charge does not postpone the next', async ({ cluster, app, host, requests }) => {
   await host(subscription)
-  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.now()) })
+  const run = await app.start(subscription, { customer: 'ann', due: new Date(cluster.clock.nowMs()) })
   await cluster.skip('40d')
   await cluster.skip('21d')
   await run.signal('unsubscribe')
@@ -29,7 +29,7 @@ pattern('timer-examples: a deadline may be centuries away', async ({ cluster, ap
   await host(auction)
   const run = await app.start(auction, new Date('9999-12-31'))
   await cluster.clock.sleep('20s')
-  await run.signal('move', new Date(cluster.clock.now()))
+  await run.signal('move', new Date(cluster.clock.nowMs()))
   expect(await run.result()).toBe('close')
 })
 
@@ -42,7 +42,7 @@ pattern('timer-examples: slow work sends a notice, and goes on', async ({ app, h
 })
 
 pattern('timer-examples: a signal moves a deadline', async ({ cluster, app, host, pass, crash, requests }) => {
-  const after = (ms: number) => new Date(cluster.clock.now() + ms)
+  const after = (ms: number) => new Date(cluster.clock.nowMs() + ms)
   await host(auction)
   const run = await app.start(auction, after(3_000))
   const later = after(60_000)
