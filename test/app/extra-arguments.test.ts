@@ -25,7 +25,7 @@ type Member =
   | ('send' | 'emit' | 'setTimer' | 'cancelTimer' | 'state' | 'names' | 'forEach' | 'live' | 'setInput' | 'info')
   | ('run' | 'call' | 'child' | 'map' | 'optional' | 'catch' | 'compensate' | 'each' | 'withLimit' | 'key')
   | ('step' | 'transaction' | 'continueAsNew' | 'db' | 'app' | 'idempotencyKey')
-  | ('entity' | 'deleteEntity' | 'query' | 'watch' | 'start' | 'invoke' | 'getRun')
+  | ('entity' | 'deleteEntity' | 'query' | 'watch' | 'watchEvents' | 'start' | 'invoke' | 'getRun')
   | ('signal' | 'complete' | 'override')
   | ('get' | 'put' | 'delete' | 'expire' | 'check' | 'count' | 'deleteRange' | 'bucket' | 'election')
   | ('scan' | 'scanPage' | 'index' | 'byId' | 'next' | typeof Symbol.asyncIterator)

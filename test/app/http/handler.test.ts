@@ -445,6 +445,18 @@ describe('runs', () => {
     expect(JSON.stringify(response)).not.toContain('hunter2')
   })
 
+  it('are listed page by page with a cursor, like the rows of a list', async () => {
+    const request = await operatorOf(expose(double, { operations: ['list'], authorize: 'everybody' }))
+    const options = { labels: { batch: 'paged' } }
+    await Promise.all(Array.from({ length: 101 }, () => app.invoke(double, 1, options)))
+    const path = '/-/runs/double?label=batch=paged'
+    const first = (await request(path)).json
+    const second = (await request(`${path}&cursor=${encodeURIComponent(first.cursor)}`)).json
+    expect([first.runs.length, second.runs.length, second.cursor]).toEqual([100, 1, null])
+    expect(second.runs[0].id).not.toBeOneOf(first.runs.map(({ id }: { id: string }) => id))
+    expect((await request(`${path}&after=${encodeURIComponent(first.cursor)}`)).status).toBe(400)
+  })
+
   describe('that are stuck', () => {
     async function startStuckRun() {
       const request = await operatorOf(
@@ -461,8 +473,9 @@ describe('runs', () => {
 
     it('show their status and history', async () => {
       const { request, path } = await startStuckRun()
-      expect((await request(path)).json.status).toBe('stuck')
-      expect((await request(`${path}/history`)).json[0].type).toBe('started')
+      expect((await request(path)).json).toMatchObject({ status: 'stuck', steps: [{ name: 'fail' }] })
+      const history = (await request(`${path}/history`)).json
+      expect([history[0].type, history.at(-1).step]).toEqual(['started', 'fail'])
     })
 
     it('reject a malformed repair', async () => {

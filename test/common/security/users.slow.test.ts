@@ -26,7 +26,8 @@ it.concurrent('a password and its tokens work at nodes, hosts and HTTP gateways 
   await expect(fixture.as('client', { ...login, password: `${PASSWORD}!` })).rejects.toMatchObject(UNAUTHENTICATED)
   const eve = await fixture.as('client', login)
   expect(await (await fixture.open(eve)).entity(Box, 'eve').add()).toEqual([1, null])
-  const { token } = await eve.auth.login()
+  const { token, expiresInMs } = await eve.auth.login()
+  expect(expiresInMs).toBeGreaterThan(60_000)
   const forHosts = { token: (await eve.auth.login({ app: 'app' })).token }
   await expect(fixture.as('client', forHosts)).rejects.toThrow('valid only at the hosts of app')
   const byToken = await fixture.as('client', { token })

@@ -197,6 +197,13 @@ describe('watchers', () => {
       expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
     }))
 
+  it('take the view first, and say so to code that passes it as an option', () =>
+    scenario({}, async ({ app }) => {
+      const list = app.entity(List, 'a')
+      for (const options of [{ view: ['items'] }, { mode: 'events' }])
+        expect(await errorOf(take(1, list.watch(options as never)))).toMatch(/expected its name.*call watchEvents/)
+    }))
+
   it('end when their signal aborts or their app closes', () =>
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')

@@ -27,6 +27,7 @@ const UNSTABLE: Record<string, Body> = {
 const STABLE: Record<string, Body> = {
   'comes first': (ctx) => ctx.step('charge', readKey),
   'has a subject': afterResult((ctx) => ctx.step('charge', { subject: 'order-1' }, readKey)),
+  'has the number 0 as its subject': afterResult((ctx) => ctx.step('charge', { subject: 0 }, readKey)),
   'does not read its key': afterResult((ctx) => ctx.step('charge', ({ runId }) => runId)),
 }
 
@@ -55,6 +56,23 @@ it.each(Object.entries(STABLE))('a step that %s is accepted', (_, body) =>
     expect(await errorOf(app.invoke('flow'))).toBe('no error')
   }),
 )
+
+it('a number is the same subject as its text, so changing one to the other needs no patch', () => {
+  const flowWith = (subject: string | number) =>
+    flowOf((ctx) => ctx.step('charge', { subject }, readKey).then(() => ctx.waitForSignal('end')))
+  return withHost([flowWith('42')], async ({ app, hosts, cluster }) => {
+    const run = await app.start('flow')
+    await cluster.clock.sleep('1s')
+    await hosts[0]!.restart({ modules: [flowWith(42)] })
+    await run.signal('end', 'done')
+    expect(await run.result()).toBe('done')
+  })
+})
+
+it('NaN is no subject, because every failed calculation would share it', () =>
+  withHost([flowOf((ctx) => ctx.step('charge', { subject: Number.NaN }, readKey))], async ({ app }) => {
+    expect(await errorOf(app.invoke('flow'))).toMatch(/subject is NaN/)
+  }))
 
 it('the stuck run can be retried once its step has a subject', () => {
   let options = {}
