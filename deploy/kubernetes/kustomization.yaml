@@ -6,4 +6,4 @@ resources: [holdfast.yaml, backup.yaml, backup-follow.yaml, runner.yaml]
 images:
   - name: holdfast
     newName: registry.example.org/holdfast
-    newTag: "0.6.0"
+    newTag: "0.7.0-dev"

@@ -1,7 +1,7 @@
 // Each way in which an app can have unfinished work when it is upgraded or backed up.
 import assert from 'node:assert/strict'
 import type { Run } from '../../../src/app/index.js'
-import { becomes, type Caller, collect } from './caller.js'
+import { becomes, type Caller, collect, describeRun } from './caller.js'
 import { SECRET } from './environment.js'
 
 /** Long enough for the hosts to be replaced, or for a backup to be taken. */
@@ -16,7 +16,7 @@ export interface OpenWork {
   finish(caller: Caller, id: string): Promise<unknown>
 }
 
-const hasStatus = (run: Run, status: string) => becomes(async () => (await run.describe()).status, status)
+const hasStatus = (run: Run, status: string) => becomes(async () => (await describeRun(run)).status, status)
 /** An id has the name of its batch, which is that of the release that opens it. */
 const isOfOldRelease = (id: string) => id.includes('-old-')
 const hasTried = (caller: Caller, gate: string) => becomes(() => caller.countKeys('keys', gate), 1)
@@ -320,7 +320,7 @@ export const RUNS: Record<string, OpenWork> = {
 }
 
 async function childOf(caller: Caller, parent: Run): Promise<Run> {
-  const openChildren = async () => (await parent.describe()).steps.flatMap(({ children }) => children?.open ?? [])
+  const openChildren = async () => (await describeRun(parent)).steps.flatMap(({ children }) => children?.open ?? [])
   await becomes(async () => (await openChildren()).length, 1)
   return caller.run('fragile', (await openChildren())[0]!)
 }

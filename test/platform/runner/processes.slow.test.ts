@@ -123,7 +123,7 @@ it("does not pass on the runner's environment", async () => {
 
 it.each([
   ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum', 'DATA_LOSS'],
-  ['a bundle for 0.5.0', { libraryVersion: '0.5.0' }, 'deploy it again', 'FAILED_PRECONDITION'],
+  ['a bundle for 0.6.0', { libraryVersion: '0.6.0' }, 'deploy it again', 'FAILED_PRECONDITION'],
   ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners', 'FAILED_PRECONDITION'],
   [
     'a secret without a key',
