@@ -98,7 +98,6 @@ export const ISOLATED = [
   'test/platform/console/*.{slow,full}.test.ts',
   // These change global state that Vitest cannot restore.
   'test/adapters/frameworks.slow.test.ts',
-  'test/app/http/tracing.test.ts',
   'test/store/storage/leveldb-files.*.test.ts',
   // This counts the objects on the heap, which takes minutes among those of other tests.
   'test/app/http/socket/uptime.full.test.ts',

@@ -34,7 +34,7 @@ export function memoryFiles(seed = 1, defer: (action: () => void) => void = setI
 }
 
 /**
- * A clock that never fires. The WAL's only timer is for a full disk, which disk-space.test.ts tests with its own clock.
+ * A clock that never fires. The WAL's only timer is for a full disk, which disk-space.slow.test.ts tests with its own clock.
  */
 const clock = { monotonicMs: () => 0, setTimer: () => () => {} }
 

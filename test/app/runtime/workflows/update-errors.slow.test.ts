@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { NonRetryableError, RejectedError, workflow } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { withHost } from './fixtures.js'
 
@@ -28,7 +27,7 @@ async function answerAfterGuesses(error: unknown): Promise<unknown> {
   return answer
 }
 
-expensive(it).each<[string, unknown]>([
+it.each<[string, unknown]>([
   ['its own error class', new WrongPin()],
   ['an Error', new Error('wrong')],
   ['a string', 'wrong'],
@@ -38,7 +37,7 @@ expensive(it).each<[string, unknown]>([
   expect(await answerAfterGuesses(error)).toBe('locked')
 })
 
-expensive(it).each([new TypeError('a'), new ReferenceError('a'), new RangeError('a'), new SyntaxError('a')])(
+it.each([new TypeError('a'), new ReferenceError('a'), new RangeError('a'), new SyntaxError('a')])(
   'an update that throws a $name is undone',
   async (error) => {
     expect(await answerAfterGuesses(error)).toBe('open')

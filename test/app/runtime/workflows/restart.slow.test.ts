@@ -9,7 +9,6 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import {
   descriptionWhen,
@@ -51,7 +50,7 @@ describe.each([
   ['replays eagerly', {}],
   ['caches executions', PRODUCTION],
 ])('on a host that %s, a restart', (_, options) => {
-  expensive(it).each([
+  it.each([
     ['c', 'a1 b1 c2'],
     ['b', 'a1 b2 c2'],
     ['a', 'a2 b2 c2'],
@@ -95,28 +94,25 @@ describe.each([
     ['the timeout of a wait', (ctx) => ctx.waitForSignal('never', { timeout: '1s' }), undefined],
   ]
 
-  expensive(it).each(earlier)(
-    'delivers %s of an earlier step again, however often it is repeated',
-    (_, first, value) => {
-      const count = counter()
-      const part: Part = async (ctx) => [await first(ctx), await count(ctx, 'b')]
-      return withRun(
-        part,
-        async (run) => {
-          await run.signal('early', 'sent')
-          expect(await run.result()).toEqual([value, 'b1'])
-          const before = (await run.describe()).steps[1]
-          for (const result of ['b2', 'b3']) {
-            await run.restart('b')
-            expect(await run.result()).toEqual([value, result])
-          }
-          expect((await run.describe()).steps[1]).toEqual(before)
-          await checkReplay(workflow('order', part), await run.journal())
-        },
-        options,
-      )
-    },
-  )
+  it.each(earlier)('delivers %s of an earlier step again, however often it is repeated', (_, first, value) => {
+    const count = counter()
+    const part: Part = async (ctx) => [await first(ctx), await count(ctx, 'b')]
+    return withRun(
+      part,
+      async (run) => {
+        await run.signal('early', 'sent')
+        expect(await run.result()).toEqual([value, 'b1'])
+        const before = (await run.describe()).steps[1]
+        for (const result of ['b2', 'b3']) {
+          await run.restart('b')
+          expect(await run.result()).toEqual([value, result])
+        }
+        expect((await run.describe()).steps[1]).toEqual(before)
+        await checkReplay(workflow('order', part), await run.journal())
+      },
+      options,
+    )
+  })
 })
 
 describe('a restart', () => {
@@ -273,7 +269,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
     ['a task that was asked for with it', (ctx) => Promise.all([from(ctx), ctx.run(echo, 1)]), 'echo'],
   ]
 
-  expensive(it).each(repeating)('%s', (_, part, name) =>
+  it.each(repeating)('%s', (_, part, name) =>
     withRun(part, async (run) => {
       await untilEnded(run)
       expect(await errorOf(run.restart('from'))).toMatch(new RegExp(`^INVALID_STATE.*would repeat ${name},.*--force`))
@@ -343,7 +339,7 @@ describe('even a forced restart is rejected', () => {
     ],
   ]
 
-  expensive(it).each(rejected)('%s', (_, part, step, message) =>
+  it.each(rejected)('%s', (_, part, step, message) =>
     withRun(part, async (run, { cluster }) => {
       await cluster.clock.sleep('10s')
       const before = await run.describe()

@@ -4,7 +4,6 @@ import type { Version } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { Client, DATA, get, text } from '../../store/replicas/requests.js'
-import { expensive } from '../../support/cases.js'
 import { fill } from '../helpers.js'
 
 const KEYS = Array.from({ length: 20 }, (_, at) => `a${String(at).padStart(2, '0')}`)
@@ -96,7 +95,7 @@ describe('MVCC garbage collection', () => {
     },
   )
 
-  expensive(it).each([1, 2, 3, 4])(
+  it.each([1, 2, 3, 4])(
     'does not resurrect a deleted key if the power fails immediately afterwards (seed %i)',
     async (seed) => {
       const fixture = await startCluster(`power ${seed}`, 1_000)

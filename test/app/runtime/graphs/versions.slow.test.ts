@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fn, type GraphBuilder, graph, type Run, task } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 
 const shards = 1
@@ -61,7 +60,7 @@ function withDeploys(
 const endOf = (run: Run) => errorOf(run.result({ timeout: '1m' }))
 const ENDED = /^(no error|CANCELLED)/
 
-expensive(describe).each(KINDS)('a %s that starts after a deploy', (kind) => {
+describe.each(KINDS)('a %s that starts after a deploy', (kind) => {
   it('uses the old workflow and task if both versions are hosted', () => {
     const used: number[] = []
     const [v1, v2] = [release(1, 1, used), release(2, 2, used)]
@@ -73,7 +72,7 @@ expensive(describe).each(KINDS)('a %s that starts after a deploy', (kind) => {
     })
   })
 
-  expensive(it).each([
+  it.each([
     ['raises only the task', [1, 1], [2, 1]],
     ['drops the old workflow', [1, 1], [2, 2]],
   ] as const)('waits for a rollback if the deploy %s', (_, [task1, flow1], [task2, flow2]) => {

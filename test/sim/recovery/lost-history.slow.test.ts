@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import type { ChangeBatch, WatchOptions } from '../../../src/client/types.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { expensive } from '../../support/cases.js'
 import { BackupWorkload } from '../store/backups.js'
 import { startRestoredCluster } from '../store/restore.js'
 
@@ -66,7 +65,7 @@ describe.each([1, 3])('after the disks of all %i nodes are replaced by older cop
     expect((await valid().then(valid)).changes).toMatchObject([{ key: 'c' }])
   })
 
-  expensive(it).each([
+  it.each([
     ['follow', 'follow'],
     ['follow', 'snapshot'],
     ['snapshot', 'follow'],

@@ -3,7 +3,6 @@ import { entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
-import { expensive } from '../../../support/cases.js'
 import { scenario } from './fixtures.js'
 import { SHARD } from './live-fixture.js'
 import { join } from './presence-fixture.js'
@@ -93,7 +92,7 @@ const moved: Release = {
 }
 
 describe('a running match gets a new live field', () => {
-  expensive(it).each<[string, Release, Release['start'], object]>([
+  it.each<[string, Release, Release['start'], object]>([
     [
       'in a nested object',
       { start: () => ({ ball: { x: 0 } }), play: (world) => world.ball.x++ },
@@ -147,7 +146,7 @@ describe('a restart with the same code adds nothing', () => {
     Object.fromEntries([...'abcdefghijklmnop'].filter(() => Math.random() < 0.3).map((cell) => [cell, 1]))
   const clear = (world: World) => Object.keys(world).map((key) => delete world[key])
 
-  expensive(it).each<[string, Release['start']]>([
+  it.each<[string, Release['start']]>([
     ['if ticks have deleted fields', () => ({ gold: 1, silver: 2 })],
     ['if the durable state has grown', (seats) => Object.fromEntries(byName(seats, () => 1))],
     ['if the keys are random', randomWalls],
@@ -161,7 +160,7 @@ describe('the ticks fail, and keep the live state,', () => {
     start: (seats) => ({ runners: seats.map((_, seat) => of(seat)) }),
   })
 
-  expensive(it).each<[string, Release, string]>([
+  it.each<[string, Release, string]>([
     [
       'if a new field differs between items',
       runners((team) => ({ x: 0, team })),
@@ -198,7 +197,7 @@ describe('a higher version', () => {
   const second: Release = { version: 2, start, migrations: { 1: refuel } }
   const broken: Release = { ...second, migrations: { 1: (old) => JSON.parse(`${old.world.runners.pop()}`) } }
 
-  expensive(it).each<[string, Release[], object]>([
+  it.each<[string, Release[], object]>([
     ['migrates the objects that ticks have created, once', [second, second], { runners: [{ x: 7, fuel: 5 }] }],
     ['keeps the match without a migration', [{ version: 2, start }], { runners: [{ x: 7 }] }],
     [
@@ -228,7 +227,7 @@ describe('a higher version', () => {
     migrations: { 1: migrate as never },
   })
 
-  expensive(it).each<[string, Release, string]>([
+  it.each<[string, Release, string]>([
     ['throws', broken, 'live.migrations[1] failed'],
     ['returns nothing', migrating(() => {}), 'or null to start again'],
     ['is asynchronous', migrating(async (old) => old), 'must be synchronous'],

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entity } from '../../src/app/model/entity/definition.js'
 import { type SimulatedHost, simulate } from '../../src/testing/index.js'
-import { expensive } from '../support/cases.js'
 
 const Counter = entity(
   'counter',
@@ -40,23 +39,20 @@ const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = 
 }
 
 describe('a simulated host', () => {
-  expensive(it).each(Object.keys(faults))(
-    'does not answer while it is %s, and answers again afterwards',
-    async (name) => {
-      const cluster = simulate({ seed: 1, nodes: 1 })
-      await cluster.run(async () => {
-        const host = await cluster.host(options)
-        const counter = (await cluster.app({ name: 'test' })).entity(Counter, 'a')
-        expect(await counter.add()).toBe(1)
-        const end = await faults[name]!(host)
-        const added = counter.add()
-        expect(await Promise.race([added, cluster.clock.sleep(2_000)])).toBeUndefined()
-        await end()
-        expect(await added).toBe(2)
-      })
-      await cluster.verify()
-    },
-  )
+  it.each(Object.keys(faults))('does not answer while it is %s, and answers again afterwards', async (name) => {
+    const cluster = simulate({ seed: 1, nodes: 1 })
+    await cluster.run(async () => {
+      const host = await cluster.host(options)
+      const counter = (await cluster.app({ name: 'test' })).entity(Counter, 'a')
+      expect(await counter.add()).toBe(1)
+      const end = await faults[name]!(host)
+      const added = counter.add()
+      expect(await Promise.race([added, cluster.clock.sleep(2_000)])).toBeUndefined()
+      await end()
+      expect(await added).toBe(2)
+    })
+    await cluster.verify()
+  })
 
   it('keeps its log lines', async () => {
     const cluster = simulate({ seed: 1, nodes: 1 })

@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest'
 import { HoldfastStore as ExpressStore, type HoldfastStoreOptions } from '../../src/adapters/sessions/express.js'
 import { HoldfastStore as FastifyStore } from '../../src/adapters/sessions/fastify.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { expensive } from '../support/cases.js'
 import { ODD_NAMES, simulated, whileLeadersCrash } from './fixtures.js'
 
 function sessionFor(maxAge: number | null, data: object = { user: 'ann' }): SessionData {
@@ -43,7 +42,7 @@ describe.each<[string, typeof openFastify]>([
   ['express-session', openExpress],
   ['@fastify/session', openFastify],
 ])('the store for %s', (_, open) => {
-  expensive(it).each([
+  it.each([
     ['with its cookie', 5_000, undefined],
     ['after `ttl` if its cookie has no expiry', null, '5s' as const],
   ])(
@@ -98,7 +97,7 @@ describe.each<[string, typeof openFastify]>([
     }),
   )
 
-  expensive(it).each(ODD_NAMES)(
+  it.each(ODD_NAMES)(
     'accepts an id with %s',
     simulated(async ({ db }, _: string, id: string) => {
       const store = open(db)

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { fn, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { descriptionWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
@@ -48,7 +47,7 @@ describe('an open run continues after a deploy that', () => {
     ],
   ]
 
-  expensive(it).each(harmless)('%s', (_, changed) =>
+  it.each(harmless)('%s', (_, changed) =>
     withHost([orderOf(original), echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf(changed)])
       expect(await run.result()).toBe('done')
@@ -116,7 +115,7 @@ describe('an open run is stuck and shows the difference, until a rollback, after
     ],
   ]
 
-  expensive(it).each(breaking)('%s', (_, changed, difference) =>
+  it.each(breaking)('%s', (_, changed, difference) =>
     withHost([orderOf(original), echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [orderOf(changed)])
       const error = await errorOf(run.result())

@@ -3,7 +3,6 @@ import { type ConsumerOptions, consumer } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastError } from '../../../../src/client/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, listEntity, scenario, upTo } from '../entities/fixtures.js'
 
 const Short = listEntity({ retention: '1s', shards: 1 })
@@ -53,27 +52,25 @@ describe("a consumer that is offline for longer than its source's retention", ()
       expect(await errorOf(list.stateAt(200))).toMatch(/^COMPACTED/)
     }))
 
-  expensive(it).each([0, 1])(
-    'reports what it missed beyond its hold as lag, having consumed %i commits before',
-    (consumed) =>
-      scenario({ modules: [Short], limits }, async ({ app, cluster, hosts }) => {
-        const { notes, items } = recordingConsumer({ retentionHold: '2s' })
-        const handle = app.consumer(notes)
-        const host = await cluster.host({ name: 'test', modules: [recordingConsumer().notes], limits })
-        await host.restart({ modules: [notes] })
-        if (consumed > 0) await Promise.all([app.entity(Short, 'a').add(0), cluster.clock.sleep(4_000)])
-        host.crash()
-        await Promise.all([...upTo(10).map((n) => app.entity(Short, 'a').add(n)), app.entity(Short, 'purged').add(1)])
-        await Promise.all([app.deleteEntity(Short, 'purged'), cluster.clock.sleep(6_000)])
-        expect(await handle.status()).toMatchObject({ lag: 12, retentionHoldMs: 2_000 })
-        expect(hosts[0]!.logs.join()).toContain('consumer notes has exceeded its retentionHold')
-        await restartWithExpiredCursor(cluster, host)
-        expect(items.slice(consumed)).toEqual([])
-        expect(await handle.status()).toMatchObject({ lag: 12, missed: 12 })
-        expect(host.logs.join()).toContain('error: consumer notes missed 12 commits of list')
-        await handle.acknowledgeMissed()
-        expect(await handle.status()).toMatchObject({ lag: 0, missed: 0 })
-      }),
+  it.each([0, 1])('reports what it missed beyond its hold as lag, having consumed %i commits before', (consumed) =>
+    scenario({ modules: [Short], limits }, async ({ app, cluster, hosts }) => {
+      const { notes, items } = recordingConsumer({ retentionHold: '2s' })
+      const handle = app.consumer(notes)
+      const host = await cluster.host({ name: 'test', modules: [recordingConsumer().notes], limits })
+      await host.restart({ modules: [notes] })
+      if (consumed > 0) await Promise.all([app.entity(Short, 'a').add(0), cluster.clock.sleep(4_000)])
+      host.crash()
+      await Promise.all([...upTo(10).map((n) => app.entity(Short, 'a').add(n)), app.entity(Short, 'purged').add(1)])
+      await Promise.all([app.deleteEntity(Short, 'purged'), cluster.clock.sleep(6_000)])
+      expect(await handle.status()).toMatchObject({ lag: 12, retentionHoldMs: 2_000 })
+      expect(hosts[0]!.logs.join()).toContain('consumer notes has exceeded its retentionHold')
+      await restartWithExpiredCursor(cluster, host)
+      expect(items.slice(consumed)).toEqual([])
+      expect(await handle.status()).toMatchObject({ lag: 12, missed: 12 })
+      expect(host.logs.join()).toContain('error: consumer notes missed 12 commits of list')
+      await handle.acknowledgeMissed()
+      expect(await handle.status()).toMatchObject({ lag: 0, missed: 0 })
+    }),
   )
 })
 

@@ -1,11 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type CountOptions, outsideTransaction } from '../../../src/client/index.js'
-import { expensive } from '../../support/cases.js'
 import { failure, onThreeRanges, putAll } from './three-ranges.js'
 
 describe('count', () => {
-  expensive(it).each<[CountOptions, number]>([
+  it.each<[CountOptions, number]>([
     [{}, 6],
     [{ includeInternal: true }, 7],
     [{ prefix: 'a' }, 2],

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { checkApp, fn, graph, NonRetryableError, type StepOutcome, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { Account } from './fixtures.js'
 import { digest, digestOf, KiB, MiB, produce, textOf, valueRows } from './large-fixtures.js'
@@ -13,7 +12,7 @@ const make = graph('make', { shards: 1 }, (w, length: number) => w.run(produce, 
 const measure = graph('measure', { shards: 1 }, (w, input: unknown) => w.run(digest, input))
 
 describe('a large result', () => {
-  expensive(it).each([256 * KiB - 22, 256 * KiB - 21, 256 * KiB, 2 * MiB])(
+  it.each([256 * KiB - 22, 256 * KiB - 21, 256 * KiB, 2 * MiB])(
     'of %i characters passes through a child to a task',
     (length) => {
       const parent = graph('parent', (w) => w.run(digest, 'first', w.child(make, length)))
@@ -79,7 +78,7 @@ describe('a large result', () => {
 })
 
 describe('results that are too large together', () => {
-  expensive(it).each([
+  it.each([
     ['tasks', 'run'],
     ['children', 'child'],
   ])('can come from %s', (_, kind) => {

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { SocketPresence } from '../../../../src/app/http/socket/presence.js'
 import { expose, type HttpAccess } from '../../../../src/app/index.js'
 import type { Client } from '../../../../src/browser/index.js'
-import { expensive } from '../../../support/cases.js'
 import { scenario } from '../../runtime/entities/fixtures.js'
 import { Room } from '../../runtime/entities/presence-fixture.js'
 import { Board, SocketWorld } from './fixtures.js'
@@ -70,7 +69,7 @@ describe('a page that watches an entity', () => {
       expect(await log()).toEqual(['+player'])
     }))
 
-  expensive(it).each([
+  it.each([
     ['is closed', 3_600],
     ['stops watching', 3_600],
     ['loses its access', 5_000 + 3_600],
@@ -109,7 +108,7 @@ describe('a page that watches an entity', () => {
     },
   }
 
-  expensive(it).each(Object.keys(EVENTS))('stays present through %s', (event) =>
+  it.each(Object.keys(EVENTS))('stays present through %s', (event) =>
     withRoom(async (room) => {
       const { client } = room.open('ann')
       await room.world.sleep(3_000)
@@ -119,22 +118,20 @@ describe('a page that watches an entity', () => {
     }),
   )
 
-  expensive(it).each(['down', 'up'] as const)(
-    'stays present while its link takes 45 s to carry a large message %s',
-    (direction) =>
-      withRoom(async ({ world, open, log }) => {
-        const { client } = open('ann')
-        await world.sleep(1_000)
-        // A transfer delays the frames behind it, and with them their acknowledgements.
-        world.socket[direction].bytesPerSecond = 20_000
-        const board = client.entity('board', 'a')
-        const text = 'x'.repeat(900_000)
-        if (direction === 'down') await world.board().set(text)
-        if (direction === 'down') board.watch('value', () => {})
-        else void Promise.allSettled([board.set!(text)])
-        await world.sleep(50_000)
-        expect([await log(), world.sockets.length]).toEqual([['+ann'], 1])
-      }),
+  it.each(['down', 'up'] as const)('stays present while its link takes 45 s to carry a large message %s', (direction) =>
+    withRoom(async ({ world, open, log }) => {
+      const { client } = open('ann')
+      await world.sleep(1_000)
+      // A transfer delays the frames behind it, and with them their acknowledgements.
+      world.socket[direction].bytesPerSecond = 20_000
+      const board = client.entity('board', 'a')
+      const text = 'x'.repeat(900_000)
+      if (direction === 'down') await world.board().set(text)
+      if (direction === 'down') board.watch('value', () => {})
+      else void Promise.allSettled([board.set!(text)])
+      await world.sleep(50_000)
+      expect([await log(), world.sockets.length]).toEqual([['+ann'], 1])
+    }),
   )
 
   it('is not brought back by a server that resumes, and reads its old acknowledgement', () =>

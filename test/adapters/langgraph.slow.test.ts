@@ -4,7 +4,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { createChat } from '../../docs/snippets/adapters/langgraph.js'
 import { HoldfastSaver } from '../../src/adapters/langgraph/index.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { expensive } from '../support/cases.js'
 import { noise, simulated, storedBytes, toArray, whileLeadersCrash } from './fixtures.js'
 
 const THREAD = { configurable: { thread_id: 'chat' } }
@@ -90,7 +89,7 @@ describe('a graph with HoldfastSaver', () => {
     }),
   )
 
-  expensive(it).each(['sync', 'async', 'exit'] as const)(
+  it.each(['sync', 'async', 'exit'] as const)(
     'repeats only the interrupted one of eight parallel tasks, with durability %s',
     simulated(async ({ db }, durability: 'sync' | 'async' | 'exit') => {
       const names = Array.from({ length: 8 }, (_, index) => `task ${index}`)

@@ -1,13 +1,12 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { NonRetryableError, type Run, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
 import { note, type Program, withProgram } from './program-fixtures.js'
 
 describe('signals', () => {
-  expensive(it).each<[string, Program]>([
+  it.each<[string, Program]>([
     [
       'a handler and a wait',
       async (ctx) => {
@@ -182,7 +181,7 @@ describe('a handler', () => {
       },
     ))
 
-  expensive(it).each<[string, (ctx: WorkflowContext) => unknown, RegExp]>([
+  it.each<[string, (ctx: WorkflowContext) => unknown, RegExp]>([
     ['has a bug', () => JSON.parse('{'), /^STUCK.*JSON/],
     ['fails on purpose', () => Promise.reject(new NonRetryableError('no')), /^FAILED.*no$/],
     ['is still running at continueAsNew', (ctx) => ctx.sleep('slow', '1d'), /^STUCK.*allHandlersFinished/],
@@ -251,7 +250,7 @@ describe('updates and published values', () => {
       expect(await run.update('add', 1)).toBe(1)
     }))
 
-  expensive(it).each<[string, (run: Run) => Promise<void>, RegExp]>([
+  it.each<[string, (run: Run) => Promise<void>, RegExp]>([
     ['returns', (run) => run.signal('close'), /^FINISHED.*without finishing the handler/],
     ['is cancelled', (run) => run.cancel(), /^CANCELLED/],
     ['is terminated', (run) => run.terminate(), /^FINISHED/],

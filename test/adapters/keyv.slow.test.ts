@@ -2,7 +2,6 @@ import { Keyv } from 'keyv'
 import { describe, expect, it } from 'vitest'
 import { KeyvHoldfast } from '../../src/adapters/keyv.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { expensive } from '../support/cases.js'
 import { noise, ODD_NAMES, simulated, toArray, whileLeadersCrash } from './fixtures.js'
 
 const TWO_MB = noise(1_500_000)
@@ -21,7 +20,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  expensive(it).each([...ODD_NAMES, ['half a surrogate pair', '🙂'.slice(0, 1)]])(
+  it.each([...ODD_NAMES, ['half a surrogate pair', '🙂'.slice(0, 1)]])(
     'finds and lists a key with %s',
     simulated(async ({ db }, _: string, key: string) => {
       const keyv = open(db)
@@ -32,7 +31,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  expensive(it).each([
+  it.each([
     [0, true],
     [0.4, false],
     [999.5, false],
@@ -65,7 +64,7 @@ describe('KeyvHoldfast', () => {
     }),
   )
 
-  expensive(it).each<[string, (keyv: Keyv) => Promise<unknown>]>([
+  it.each<[string, (keyv: Keyv) => Promise<unknown>]>([
     ['expired', (keyv) => keyv.set('key', LARGE, 5_000)],
     ['was deleted', (keyv) => keyv.delete('key')],
     ['was cleared', (keyv) => keyv.clear()],

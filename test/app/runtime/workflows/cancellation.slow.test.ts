@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { CancelledError, NonRetryableError } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf } from '../entities/fixtures.js'
 import { stepsOf, untilEnded } from './fixtures.js'
 import { blocks, forever, note, type Program, withProgram } from './program-fixtures.js'
@@ -38,7 +37,7 @@ function holding(work: Program): Program {
 const sleeps = holding((ctx) => ctx.sleep('long', '30d'))
 
 describe('a run that stops runs its finally blocks, and then its compensations,', () => {
-  expensive(it).each(KINDS)('if it is cancelled during %s', (_, work) =>
+  it.each(KINDS)('if it is cancelled during %s', (_, work) =>
     withProgram(holding(work), async ({ run, effects }) => {
       await run.cancel()
       expect(await errorOf(run.result())).toMatch(/^CANCELLED.*was cancelled$/)
@@ -104,7 +103,7 @@ describe('a cancelled function', () => {
   }
   const diverges: Program = (ctx, { effects }) => ctx.sleep(effects.includes('deploy') ? 'new' : 'old', '1d')
 
-  expensive(it).each<[string, Program, RegExp]>([
+  it.each<[string, Program, RegExp]>([
     ['has diverged', diverges, /may not have finished.*diverged/],
     ['cleans up for too long', (ctx) => ctx.nonCancellable(() => ctx.waitForSignal('never')), /cleanupTimeout/],
     ['catches for ever', catchesForEver, /over 1000 steps after its cancellation/],
@@ -124,7 +123,7 @@ describe('a cancelled function', () => {
 })
 
 describe('ctx.race', () => {
-  expensive(it).each(KINDS)('cancels %s in a helper, whose cleanup and compensation outlive the return', (_, work) =>
+  it.each(KINDS)('cancels %s in a helper, whose cleanup and compensation outlive the return', (_, work) =>
     withProgram(
       (ctx, world) =>
         ctx.race(
@@ -291,7 +290,7 @@ describe('a return is final', () => {
       return 'shipped'
     }
 
-  expensive(it).each(KINDS)('while %s is open, whatever a timeout or a cancel says', (_, work) =>
+  it.each(KINDS)('while %s is open, whatever a timeout or a cancel says', (_, work) =>
     withProgram(
       shipsDespite(work),
       async ({ run, effects, pause }) => {

@@ -9,7 +9,6 @@ import { clusterItems } from '../../../src/platform/console/problems.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, suspend, take, upTo } from '../../app/runtime/entities/fixtures.js'
-import { expensive } from '../../support/cases.js'
 import { Analytics, bugs, causes, exportRoom, modules, nightly, Room, search } from './chat.js'
 
 afterEach(() => {
@@ -120,7 +119,7 @@ const CASES: Case[] = [
   },
 ]
 
-expensive(it).each(CASES)('$name is found with its cause, until it is repaired', ({ cause, shown, repair }) =>
+it.each(CASES)('$name is found with its cause, until it is repaired', ({ cause, shown, repair }) =>
   scenario({ modules }, async (fixture) => {
     await cause(fixture)
     expect(await problemsAfter(fixture.cluster, 35_000)).toEqual([expect.stringMatching(shown)])
@@ -156,7 +155,7 @@ describe('a failing timer', () => {
       await body(fixture)
     })
 
-  expensive(it).each<[string, (fixture: Fixture) => Promise<unknown>]>([
+  it.each<[string, (fixture: Fixture) => Promise<unknown>]>([
     ['it is cancelled', ({ app }) => app.entity(Room, 'lobby').forget()],
     ['its entity is deleted', ({ app }) => app.deleteEntity(Room, 'lobby')],
     [

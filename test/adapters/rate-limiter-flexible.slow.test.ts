@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest'
 import { limitLogins } from '../../docs/snippets/adapters/rate-limiter-flexible.js'
 import { RateLimiterHoldfast, type RateLimiterHoldfastOptions } from '../../src/adapters/rate-limiter-flexible.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { expensive } from '../support/cases.js'
 import { ODD_NAMES, simulated, whileLeadersCrash } from './fixtures.js'
 
 const open = (db: Holdfast, options: Partial<RateLimiterHoldfastOptions> = {}) =>
@@ -84,7 +83,7 @@ describe('RateLimiterHoldfast', () => {
     }),
   )
 
-  expensive(it).each<[string, string | number]>([...ODD_NAMES, ['a number', 7], ['no characters', '']])(
+  it.each<[string, string | number]>([...ODD_NAMES, ['a number', 7], ['no characters', '']])(
     'counts a key with %s',
     simulated(async ({ db }, _: string, key: string | number) => {
       const limiter = open(db, { keyPrefix: '', points: 1 })

@@ -7,7 +7,6 @@ import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulat
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { DATA } from '../../store/replicas/requests.js'
-import { expensive } from '../../support/cases.js'
 
 async function startCluster(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'changes', ...options })
@@ -185,7 +184,7 @@ describe('a watcher', () => {
     expect((await watch({ from }).take(3)).flat()).toEqual(['a=1', 'a=2', 'a=3'])
   })
 
-  expensive(it).each([1, 3].flatMap((nodes) => [0, 1, 2].map((lost) => ({ nodes, lost }))))(
+  it.each([1, 3].flatMap((nodes) => [0, 1, 2].map((lost) => ({ nodes, lost }))))(
     'skips nothing if change log record $lost vanishes without a trace on one of $nodes nodes',
     async ({ nodes, lost }) => {
       const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({

@@ -8,7 +8,6 @@ import {
   type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { descriptionWhen, hasStep, PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
 
@@ -53,7 +52,7 @@ describe('an uncaught failure of a step', () => {
     ['with replay checks', {}],
     ['as in production', PRODUCTION],
   ])('%s', (_, options) => {
-    expensive(it).each(repairable)('can be retried if the step %s', (_, handler) => {
+    it.each(repairable)('can be retried if the step %s', (_, handler) => {
       const { body, heal } = breakable()
       const order = workflow('order', (ctx) => handler(ctx, () => ctx.step('flaky', body)))
       return withHost(

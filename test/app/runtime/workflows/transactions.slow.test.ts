@@ -14,7 +14,6 @@ import {
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { Transaction } from '../../../../src/client/index.js'
 import { table } from '../../../../src/client/tables/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { descriptionWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 import { describeFailure, intentRows, reverse, transfer, transferred, zombieOf } from './transaction-fixtures.js'
@@ -110,7 +109,7 @@ describe('ctx.transaction', () => {
     )
   })
 
-  expensive(it).each<[string, RegExp, (sleep: Sleep) => unknown]>([
+  it.each<[string, RegExp, (sleep: Sleep) => unknown]>([
     ['throws in every attempt', /broken/, () => Promise.reject(new Error('broken'))],
     ['throws NonRetryableError', /declined/, decline],
     ['throws SkipBranch', /was skipped/, () => Promise.reject(new SkipBranch())],

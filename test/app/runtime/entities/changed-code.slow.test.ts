@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type EntityContext, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { errorOf, type Fixture, scenario, take, upTo } from './fixtures.js'
 
 interface State {
@@ -70,8 +69,8 @@ describe('acknowledged state', () => {
     ['a changed initialState', game({ initialState: () => ({ score: 100 }) })],
   ]
 
-  expensive(describe).each(['close', 'crash'] as const)('after a %s', (stop) => {
-    expensive(it).each(deploys)('and its history survive %s', (_, next) =>
+  describe.each(['close', 'crash'] as const)('after a %s', (stop) => {
+    it.each(deploys)('and its history survive %s', (_, next) =>
       afterTenCoins(async ({ player, hosts }) => {
         await hosts[0]![stop]()
         await hosts[0]!.restart({ modules: [next] })
@@ -174,7 +173,7 @@ describe('a canary with a higher version that has acknowledged nothing', () => {
   const collect: Use = (player) => errorOf(player.collect())
   const wait: Use = (_, cluster) => cluster.clock.sleep('5s')
 
-  expensive(it).each<[string, object, Use]>([
+  it.each<[string, object, Use]>([
     ['its command threw', canary(fail), collect],
     ['its reducer threw', canary(() => {}, { events: { coin: fail } }), collect],
     ['it rejected a command', canary(reject), collect],

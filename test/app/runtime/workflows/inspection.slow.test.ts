@@ -5,42 +5,38 @@ import { describeRun } from '../../../../src/app/model/workflow/views/run-views.
 import { readRecentOutput } from '../../../../src/app/runtime/storage/inspect/output.js'
 import { readRun } from '../../../../src/app/runtime/storage/inspect/runs.js'
 import { readStepPage } from '../../../../src/app/runtime/storage/inspect/step-pages.js'
-import { expensive } from '../../../support/cases.js'
 import { descriptionWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
 const key: EntityKey = { shard: { app: 'test', type: 'order', number: 0 }, id: 'a' }
 
-expensive(it).each([1, 7])(
-  'the pages of a function list each step once and in order, with %i steps at a time',
-  (width) => {
-    const names = Array.from({ length: 210 }, (_, index) => `item ${index}`)
-    const order = workflow('order', { shards: 1 }, async (ctx) => {
-      for (let done = 0; done < names.length; done += width)
-        await Promise.all(names.slice(done, done + width).map((name) => ctx.step(name, () => 1)))
-      await ctx.waitForSignal('paid')
-    })
-    return withHost(
-      [order],
-      async ({ app, cluster }) => {
-        await descriptionWhen(cluster, await app.start(order, undefined, { id: 'a' }), hasStep('paid'))
-        const run = await readRun(cluster.db, key)
-        const pages: string[][] = []
-        for (let end = Number.POSITIVE_INFINITY; end > 0; ) {
-          const { steps, from } = await readStepPage(
-            cluster.db,
-            { key, run, description: describeRun('order', 'a', run) },
-            end,
-          )
-          pages.unshift(steps.map(({ name }) => name))
-          end = from
-        }
-        expect(pages.map(({ length }) => length)).toEqual([11, 100, 100])
-        expect(pages.flat()).toEqual([...names, 'paid'])
-      },
-      PRODUCTION,
-    )
-  },
-)
+it.each([1, 7])('the pages of a function list each step once and in order, with %i steps at a time', (width) => {
+  const names = Array.from({ length: 210 }, (_, index) => `item ${index}`)
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
+    for (let done = 0; done < names.length; done += width)
+      await Promise.all(names.slice(done, done + width).map((name) => ctx.step(name, () => 1)))
+    await ctx.waitForSignal('paid')
+  })
+  return withHost(
+    [order],
+    async ({ app, cluster }) => {
+      await descriptionWhen(cluster, await app.start(order, undefined, { id: 'a' }), hasStep('paid'))
+      const run = await readRun(cluster.db, key)
+      const pages: string[][] = []
+      for (let end = Number.POSITIVE_INFINITY; end > 0; ) {
+        const { steps, from } = await readStepPage(
+          cluster.db,
+          { key, run, description: describeRun('order', 'a', run) },
+          end,
+        )
+        pages.unshift(steps.map(({ name }) => name))
+        end = from
+      }
+      expect(pages.map(({ length }) => length)).toEqual([11, 100, 100])
+      expect(pages.flat()).toEqual([...names, 'paid'])
+    },
+    PRODUCTION,
+  )
+})
 
 it('a page leaves out the steps that a restart has withdrawn', () => {
   let calls = 0
