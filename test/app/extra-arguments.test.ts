@@ -159,8 +159,7 @@ const IN_PAGES: readonly Mistake[] = [
     'its options are { id, withSignal }',
   ],
   ['getRun(…).signal', (client) => client.getRun('greet', 'a').signal('go', 1, 2), 'signal(name, data) got'],
-  ['entity(…).watch', (app) => app.entity(Cart, 'a').watch('values', ignore), 'for await'],
-  ['entity(…).watchEvents', (app) => app.entity(Cart, 'a').watchEvents(ignore), 'for await'],
+  ['entity(…).watch', (client) => client.entity('cart', 'a').watch('values', 1, ignore), 'watch([view, ...args]'],
   ['entity(…).live.setInput', (client) => client.entity('room', 'a').live.setInput(1, 2), 'setInput(value) got'],
   ['useView', (client) => untyped(useView)(client.entity('cart', 'a'), 'values', 1), 'useView(entity, [view'],
 ]

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/http/socket/session.ts
     text: |-
-      if (endpoint.isChange) await this.#awaitPredecessor(message)
+      if (endpoint.isWrite) await this.#awaitPredecessor(message)
     replacement: |-
-      if (endpoint.isChange && message.n < 0) await this.#awaitPredecessor(message)
+      if (endpoint.isWrite && message.n < 0) await this.#awaitPredecessor(message)

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/browser/requests.ts
     text: |-
-      spec.isChange === true && caller !== undefined
+      spec.isWrite === true && caller !== undefined
     replacement: |-
-      spec.isChange === false && caller !== undefined
+      spec.isWrite === false && caller !== undefined

@@ -61,12 +61,17 @@ export function expectArgument(name: string, value: unknown, expected: ExpectedT
 export function expectOptions(options: unknown, expected: Readonly<Record<string, ExpectedType>>): void {
   if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
   const values = options as Readonly<Record<string, unknown>>
-  const unknown = Object.keys(values).find((name) => !Object.hasOwn(expected, name))
-  if (unknown !== undefined) {
-    const names = Object.keys(expected).join(', ')
-    throw new HoldfastError('INVALID_ARGUMENT', `there is no option ${JSON.stringify(unknown)}; expected ${names}`)
-  }
-  for (const name of Object.keys(expected)) expectArgument(name, values[name], expected[name]!)
+  const names = Object.keys(expected)
+  expectOptionNames(options, names)
+  for (const name of names) expectArgument(name, values[name], expected[name]!)
+}
+
+/** Checks only the names. A call whose options are validated in several parts begins with this, so that it lists all. */
+export function expectOptionNames(options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name))
+  if (unknown === undefined) return
+  const message = `there is no option ${JSON.stringify(unknown)}; expected ${names.join(', ')}`
+  throw new HoldfastError('INVALID_ARGUMENT', message)
 }
 
 /** A date, collection or byte array in place of the options is misplaced data, although it may have no unknown field. */

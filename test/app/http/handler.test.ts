@@ -446,7 +446,9 @@ describe('runs', () => {
   })
 
   it('are listed page by page with a cursor, like the rows of a list', async () => {
-    const request = await operatorOf(expose(double, { operations: ['list'], authorize: 'everybody' }))
+    const request = await operatorOf(
+      expose(double, { operations: ['list'], authorize: 'everybody', sharedWith: 'everybody' }),
+    )
     const options = { labels: { batch: 'paged' } }
     await Promise.all(Array.from({ length: 101 }, () => app.invoke(double, { n: 1 }, options)))
     const path = '/-/runs/double?label=batch=paged'

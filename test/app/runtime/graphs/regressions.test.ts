@@ -18,10 +18,14 @@ describe('starting a run', () => {
   })
 
   it('by a message with an invalid fairness key fails without stopping the shard', () => {
+    // A sender of 0.6.0 did not check the options, so its outbox can hold such a message.
+    const unchecked = { ...one, expectMessageArguments: undefined }
     const Sender = entity(
       'sender',
       { shards: 1, initialState: () => ({}), events: {} },
-      { commands: { send: (ctx): void => Reflect.apply(ctx.send(one, 'a').start, null, [1, { fairnessKey: 7 }]) } },
+      {
+        commands: { send: (ctx): void => Reflect.apply(ctx.send(unchecked, 'a').start, null, [1, { fairnessKey: 7 }]) },
+      },
     )
     return scenario({ modules: [one, Sender], limits: { bufferedIndexEntriesMax: 1 } }, async ({ app, cluster }) => {
       await app.entity(Sender, 's').send()

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { type App, consumer, entity, type RunOptions, task, workflow } from '../../../../src/app/index.js'
+import { type App, consumer, entity, fn, type RunOptions, task, workflow } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { errorOf } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
@@ -33,10 +33,11 @@ const sales = consumer('sales', { source: Till, maxAttempts: 1 }, (batch, ctx) =
 })
 
 async function startByConsumer({ app, cluster }: Scenario, start: Start): Promise<void> {
-  await app.entity(Till, 'consumed').sell(start)
+  await app.entity(Till, start.id).sell(start)
   for (;;) {
     const { lag, deadLetters } = await app.consumer(sales).status()
-    if (deadLetters[0] !== undefined) throw new Error(deadLetters[0].error)
+    const deadLetter = deadLetters.find(({ id }) => id === start.id)
+    if (deadLetter !== undefined) throw new Error(deadLetter.error)
     if (lag === 0) return
     await cluster.clock.sleep('100ms')
   }
@@ -60,8 +61,8 @@ describe.each(SENDERS)('a start by %s', (_, start) => {
       const run = scenario.app.getRun(cart, 'correct')
       expect(await run.result()).toEqual(['new', 'pen'])
       expect((await run.describe()).fairnessKey).toBe('acme')
-      expect(await errorOf(attempt('old', { signal: PEN }))).toMatch(/no option "signal"; expected .*withSignal/)
-      expect(await errorOf(attempt('old', 'acme'))).toMatch(/is "acme"; expected an object with named options/)
+      expect(await errorOf(attempt('signal', { signal: PEN }))).toMatch(/no option "signal"; expected .*withSignal/)
+      expect(await errorOf(attempt('string', 'acme'))).toMatch(/is "acme"; expected an object with named options/)
     }))
 })
 
@@ -107,6 +108,7 @@ describe('the starts that 0.6.0 has stored', () => {
 
 it.each([
   ['task', () => task('a', { concurrency: 1 } as never, () => {})],
+  ['fn', () => fn('a', { concurrency: 1 } as never, () => {})],
   ['workflow', () => workflow('a', { concurrency: 1 } as never, async () => {})],
 ])('a %s refuses concurrency, which reads like a bound across all hosts', (_, define) => {
   expect(define).toThrow(/no option "concurrency"; expected .*concurrencyPerHost/)

@@ -10,6 +10,7 @@
 import {
   expectArgument,
   expectNoExtraArguments,
+  expectOptionNames,
   expectOptions,
   invalidArgument,
   ONE_VALUE,
@@ -88,6 +89,16 @@ import { listingOf } from '../views/listing.js'
 import { warningOf } from '../views/run-views.js'
 
 const SHARDS_DEFAULT = 16
+const PLAIN_OPTION_TYPES = {
+  signals: 'an object or undefined',
+  version: 'a positive integer or undefined',
+  retention: 'a duration or undefined',
+  shards: 'a positive integer or undefined',
+  runTimeout: 'a duration or undefined',
+  onFailure: 'a string or undefined',
+} as const
+/** The names in {@link GraphOptions}, which every kind of workflow takes. */
+export const GRAPH_OPTION_NAMES = ['input', 'output', 'limit', ...Object.keys(PLAIN_OPTION_TYPES)]
 
 /** The user's part of one version of a workflow. */
 interface WorkflowCode {
@@ -158,6 +169,7 @@ export function graph<
 export function graph(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')
+  expectOptionNames(options, GRAPH_OPTION_NAMES)
   const { version = 1, output, signals = {} } = options
   const lastStep = output && outputTask(name, version)
   const graphFrom = (settings: RunSettings, input: unknown) => {
@@ -187,14 +199,7 @@ export function defineWorkflow(
   { takesInput, ...functionSchemas }: FunctionSchemas & Pick<WorkflowDefinition, 'takesInput'>,
 ): WorkflowDefinition {
   const { input: inputSchema, output: _output, limit, ...others } = options
-  expectOptions(others, {
-    signals: 'an object or undefined',
-    version: 'a positive integer or undefined',
-    retention: 'a duration or undefined',
-    shards: 'a positive integer or undefined',
-    runTimeout: 'a duration or undefined',
-    onFailure: 'a string or undefined',
-  })
+  expectOptions(others, PLAIN_OPTION_TYPES)
   const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait', runTimeout } = options
   if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
   const settings = {

@@ -1,6 +1,6 @@
 /** Defines `fn`, a function that callers invoke remotely. It is a graph with a single task. */
 
-import { expectArgument } from '../../../../common/base/arguments.js'
+import { expectArgument, expectOptionNames } from '../../../../common/base/arguments.js'
 import type { Handler } from '../../entity/definition.js'
 import type { GraphBuilder } from '../api/builder-types.js'
 import type { AcceptedInput, Returned, Sent, WithParsedTypes } from '../api/sent-types.js'
@@ -9,7 +9,9 @@ import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
 import type { GraphOptions, Workflow } from '../api/types.js'
 import { buildGraph } from '../graphs/builder.js'
 import type { RunSettings } from '../graphs/graph.js'
-import { defineWorkflow } from './definition.js'
+import { defineWorkflow, GRAPH_OPTION_NAMES } from './definition.js'
+
+const OPTION_NAMES = [...new Set([...Object.keys(TASK_OPTION_TYPES), ...GRAPH_OPTION_NAMES])]
 
 /**
  * The options of {@link fn}, which combine the options of a task and of a workflow. Three defaults differ:
@@ -60,6 +62,7 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  expectOptionNames(Object.fromEntries(given), OPTION_NAMES)
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
   const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)

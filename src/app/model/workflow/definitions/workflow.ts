@@ -3,7 +3,7 @@
  * The graph of each run starts with that task as its only step.
  */
 
-import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
+import { expectArgument, expectOptionNames, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
 import { InputMigrations } from '../api/input-migrations.js'
@@ -12,9 +12,17 @@ import { functionTask, optionsAndFunction } from '../api/task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../api/types.js'
 import { copyIntoRun } from '../graphs/builder.js'
 import { MAIN_STEP } from '../state/step.js'
-import { defineWorkflow } from './definition.js'
+import { defineWorkflow, GRAPH_OPTION_NAMES } from './definition.js'
 
 const CONCURRENCY_DEFAULT = 1_000
+const OPTION_NAMES = [
+  ...GRAPH_OPTION_NAMES,
+  'concurrencyPerHost',
+  'cleanupTimeout',
+  'updates',
+  'published',
+  'migrations',
+]
 
 /**
  * Defines a workflow, written as an ordinary async function. The result of each step is recorded, and after
@@ -66,6 +74,7 @@ export function workflow<
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')
+  expectOptionNames(options, OPTION_NAMES)
   const {
     concurrencyPerHost = CONCURRENCY_DEFAULT,
     cleanupTimeout,
