@@ -19,6 +19,13 @@ describe('the budget for decoded states', () => {
   })
 })
 
+it.each([
+  ['deployed', deployedHostLimits],
+  ['self-managed', hostLimits],
+])('a %s host with 512 MiB caches fewer functions and queues fewer tasks', (_, limitsOf) => {
+  expect(limitsOf(512)).toMatchObject({ executionBytesMax: 32 * MiB, pendingTasksMax: 67_108 })
+})
+
 it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {
   expect(() => withMemoryOptions(hostLimits(4_096), { [name]: 5 })).toThrow(`there is no option "${name}"`)
 })

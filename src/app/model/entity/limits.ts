@@ -81,6 +81,8 @@ const defaults = {
   callTimeAheadMsMax: 2_000,
   /** The granularity of the timer index, and the interval at which hosts scan it. Must be the same on all hosts. */
   timerIndexPeriodMs: 60_000,
+  /** How many entries of its timer index a shard reads at a time. */
+  timerPageEntries: 256,
   /** Maximum number of run index entries buffered in a shard record. See `ShardSummary`. */
   bufferedIndexEntriesMax: 128,
   /**
@@ -94,7 +96,7 @@ const defaults = {
   reportsMax: 10_000,
   /** Maximum number of waiters in a limiter's state. Further ones are stored in rows of their own. */
   inlineWaitersMax: 128,
-  /** Budget for the suspended workflow functions on a worker, by the size of the results that they have received. */
+  /** Budget for the suspended workflow functions on a worker, by the size of their inputs and the results that they have received. */
   executionBytesMax: 128 * MiB,
   /** Maximum size of the chunks that a worker sends at once. A single chunk that is larger gets a batch of its own. */
   outputBatchBytesMax: 64 * KiB,

@@ -21,7 +21,8 @@ import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
 import { hasExpiredCommits, needsExpiryBackfill } from '../owner/log-cleaner.js'
 import { MemoryManager } from '../owner/memory.js'
 import { OwnershipChecker } from '../owner/ownership-checker.js'
-import { Shard, type ShardHost, scanTimerIndex } from '../owner/shard.js'
+import { Shard, type ShardHost } from '../owner/shard.js'
+import { hasTimersDueSoon } from '../owner/timer-index-scanner.js'
 import { HostLink } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
 import type { Worker } from '../worker/worker.js'
@@ -336,7 +337,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isAssignedHere() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     // Claim the shard if at least one timer or message is due soon, or else if it has expired data to clean up.
-    for await (const _ of scanTimerIndex(this, slot.key, 1)) return claimIfAssigned()
+    if (await hasTimersDueSoon(this, slot.key)) return claimIfAssigned()
     if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return claimIfAssigned()
     slot.idleAtSequence = record.sequence

@@ -7,7 +7,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { keys, parseTimerKey, type ShardKey } from '../../model/entity/rows.js'
+import type { ShardKey } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values/values.js'
 import type { BackgroundSource } from '../base/host-scheduler.js'
 import { rethrowExpiredScan } from '../base/log.js'
@@ -42,6 +42,7 @@ import { serveRequest } from './requests.js'
 import type { HostServices, ReadCallbacks } from './services.js'
 import { StateWarnings } from './state-warnings.js'
 import { StoredIds } from './stored-ids.js'
+import { TimerIndexScanner } from './timer-index-scanner.js'
 
 /** What a shard uses of its `ShardOwner`. */
 export interface ShardHost extends HostServices {
@@ -86,8 +87,12 @@ export class Shard implements ParentShard {
   readonly #responders: (Respond | null)[] = []
   readonly #freeSlots: number[] = []
   readonly #alarms = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
-  /** Entities whose alarm has fired but that are not in memory. They are loaded one at a time, to limit read load. */
-  readonly #dueEntities = new Set<string>()
+  readonly #timerScanner: TimerIndexScanner = new TimerIndexScanner(this)
+  /**
+   * Entities whose alarm has fired but that are not in memory. They are loaded one at a time, to limit read load. The
+   * actions of `afterDueEntities` wait among them.
+   */
+  readonly #dueEntities = new Set<string | (() => void)>()
   readonly #reads: (() => void)[] = []
   /**
    * Loads that only watchers wait for, by entity id. They have the lowest priority, since no call is changing the
@@ -316,13 +321,13 @@ export class Shard implements ParentShard {
   scheduleFromTimerIndex(): void {
     // The only pending work of a paused shard is the messages that its driver lets through.
     if (this.isPaused && this.driver?.deliversWhilePaused === undefined) return
-    const read = async () => {
-      for await (const { ms, id } of scanTimerIndex(this.host, this.key)) {
-        if (this.phase !== 'owned') return
-        this.setAlarm(id, ms)
-      }
-    }
-    this.read(read, { done() {}, failed: this.end })
+    this.#timerScanner.scan()
+  }
+
+  /** Calls `action` once the entities that are due now have been loaded, unless the claim has ended by then. */
+  afterDueEntities(action: () => void): void {
+    this.#dueEntities.add(action)
+    this.#loadNextDueEntity()
   }
 
   /**
@@ -372,6 +377,7 @@ export class Shard implements ParentShard {
     this.phase = 'ended'
     this.fence.hasEnded = true
     this.#cancelClaim()
+    this.#timerScanner.stop()
     this.#stopLogCleaner()
     this.indexBuilder.stop()
     this.storedIds.close()
@@ -475,28 +481,21 @@ export class Shard implements ParentShard {
 
   /** Loading a due entity is enough, because an entity processes its pending work after every load. */
   #loadNextDueEntity(): void {
-    for (const id of this.#dueEntities) {
+    for (const due of this.#dueEntities) {
       if (this.#isLoadingDueEntity) return
-      this.#dueEntities.delete(id)
-      if (this.activations.has(id)) continue
+      this.#dueEntities.delete(due)
+      if (typeof due === 'function') {
+        due()
+        continue
+      }
+      if (this.activations.has(due)) continue
       this.#isLoadingDueEntity = true
       const loadNext = () => {
         this.#isLoadingDueEntity = false
         this.#loadNextDueEntity()
       }
       // The next load queues behind this entity's timers, so entities do not fill the memory faster than they fire.
-      this.activation(id).whenLoaded(() => this.inBackground('timers', loadNext))
+      this.activation(due).whenLoaded(() => this.inBackground('timers', loadNext))
     }
   }
-}
-
-/** Yields a shard's timer index entries up to two periods ahead, earliest first. */
-export async function* scanTimerIndex(
-  { ports, router }: ShardHost,
-  shard: ShardKey,
-  limit = Number.POSITIVE_INFINITY,
-): AsyncGenerator<{ ms: number; id: string }> {
-  const end = keys.index(shard, 'timers', router.directory.nowMs() + 2 * ports.limits.timerIndexPeriodMs)
-  for await (const { key } of ports.db.scan({ start: keys.index(shard, 'timers'), end, limit, keysOnly: true }))
-    yield parseTimerKey(key)
 }

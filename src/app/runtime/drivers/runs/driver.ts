@@ -327,11 +327,12 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   }
 
   /**
-   * Whether the run can be evicted early. That is so if it has no task to execute, because it has then finished, or may
-   * wait for months. Only a run with such a task has a `busyKey`, which is its key in the shard's index of busy runs.
+   * Whether the run can be evicted early. That is so unless a worker has one of its tasks: the run has then finished, or
+   * may wait for a long time, for an event or for a slot. Its queued tasks stay in `#tasksByRun`, and load it again.
    */
-  isDormant({ listing }: EntityMachine): boolean {
-    return listing?.busyKey === null
+  isDormant({ key }: EntityMachine): boolean {
+    const attempts = this.#tasksByRun.get(key.id)?.values() ?? NONE
+    return [...attempts].every(({ workers }) => workers.length === 0)
   }
 
   logFieldsOf(runId: string): Record<string, string> {

@@ -1,7 +1,7 @@
 import type { AppLimits } from '../../../model/entity/limits.js'
 
-/** The assumed size of a suspended function, apart from the results that it has received. */
-const EXECUTION_BYTES = 8 * 1024
+/** The assumed size of a suspended function, apart from its input and the results that it has received. */
+const EXECUTION_BYTES = 12 * 1024
 
 /**
  * An LRU cache of a worker's suspended executions, which wait for a step, and have no job. When the run's next job
@@ -29,9 +29,10 @@ export class ExecutionCache<T extends { readonly bytes: number }> {
     this.#replies.set(key, done)
   }
 
-  put(key: string, value: T): void {
+  /** `inputBytes` is the encoded size of the function's input, which a suspended function keeps alive. */
+  put(key: string, value: T, inputBytes: number): void {
     this.#remove(key)
-    const bytes = EXECUTION_BYTES + value.bytes
+    const bytes = EXECUTION_BYTES + inputBytes + value.bytes
     this.#suspended.set(key, { value, bytes })
     this.#bytes += bytes
     for (const oldest of this.#suspended.keys()) {

@@ -353,7 +353,9 @@ export class FunctionJob implements WorkerJob {
   #end(isSuspended: boolean): void {
     const isCurrent = isSuspended && !this.#isStale && !this.#isCancelled && this.#fault === null
     this.abort('the job of the function has ended')
-    if (isCurrent && !this.#function.isSpoiled) this.#host.executions.put(this.#cacheKey, this.#function)
+    // The job's arguments hold the input, and little else.
+    const inputBytes = this.spec.args.length
+    if (isCurrent && !this.#function.isSpoiled) this.#host.executions.put(this.#cacheKey, this.#function, inputBytes)
     this.#host.drop(this)
   }
 

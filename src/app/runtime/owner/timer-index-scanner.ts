@@ -1,0 +1,108 @@
+/**
+ * Reads a shard's timer index a page at a time, so that a backlog of due timers stays in the store.
+ *
+ * The next page is read once the entities of this one are due and have been loaded. Meanwhile the shard holds alarms for
+ * one page only.
+ */
+import { keys, parseTimerKey, type ShardKey } from '../../model/entity/rows.js'
+import type { HostServices, ShardServices } from './services.js'
+
+/** Says that the entity may have work from the cluster time `ms` on. */
+interface TimerEntry {
+  readonly ms: number
+  readonly id: string
+}
+
+interface TimerRange {
+  /** The last entry of the previous page. */
+  readonly after?: TimerEntry | undefined
+  /** The cluster time before which the entries end. */
+  readonly endMs: number
+  readonly limit: number
+}
+
+interface ScannedShard extends Pick<ShardServices, 'host' | 'key' | 'read' | 'setAlarm' | 'nowMs' | 'end'> {
+  /** Calls `action` once the entities that are due now have been loaded. */
+  afterDueEntities(action: () => void): void
+}
+
+export class TimerIndexScanner {
+  readonly #shard: ScannedShard
+  /** 'repeating' means that another scan was asked for during this one. */
+  #state: 'idle' | 'scanning' | 'repeating' = 'idle'
+  #cancelWait = () => {}
+
+  constructor(shard: ScannedShard) {
+    this.#shard = shard
+  }
+
+  /**
+   * Sets alarms for the entries of the next two periods.
+   *
+   * A scan misses an entry that is added behind its position. Such an entity either has an alarm already, or is due only
+   * after the scan's end. So the end is fixed, and a scan that outlasts its period is followed by another at once.
+   */
+  scan(): void {
+    if (this.#state !== 'idle') {
+      this.#state = 'repeating'
+      return
+    }
+    this.#state = 'scanning'
+    const { host } = this.#shard
+    this.#readPage({ endMs: timerHorizonMs(host), limit: host.ports.limits.timerPageEntries })
+  }
+
+  stop(): void {
+    this.#cancelWait()
+  }
+
+  #readPage(range: TimerRange): void {
+    const shard = this.#shard
+    const read = () => readTimerIndex(shard.host, shard.key, range)
+    shard.read(read, { done: (page) => this.#onPage(range, page), failed: shard.end })
+  }
+
+  #onPage(range: TimerRange, page: readonly TimerEntry[]): void {
+    const shard = this.#shard
+    const { clock, limits } = shard.host.ports
+    for (const { id, ms } of page) shard.setAlarm(id, ms)
+    const last = page[range.limit - 1]
+    if (last === undefined) return this.#finish()
+    limits.onHit('timerPageEntries')
+    // This is just after the page's last alarm, which puts its entity into the queue of due ones.
+    const delayMs = Math.max(1, last.ms - shard.nowMs()) + 1
+    const readNext = () => this.#readPage({ ...range, after: last })
+    this.#cancelWait = clock.setTimer(delayMs, () => shard.afterDueEntities(readNext))
+  }
+
+  #finish(): void {
+    const mustRepeat = this.#state === 'repeating'
+    this.#state = 'idle'
+    if (mustRepeat) this.scan()
+  }
+}
+
+/** Whether the shard has an entry that a scan would set an alarm for. */
+export async function hasTimersDueSoon(host: HostServices, shard: ShardKey): Promise<boolean> {
+  const entries = await readTimerIndex(host, shard, { endMs: timerHorizonMs(host), limit: 1 })
+  return entries.length > 0
+}
+
+function timerHorizonMs({ ports, router }: HostServices): number {
+  return router.directory.nowMs() + 2 * ports.limits.timerIndexPeriodMs
+}
+
+/** Returns the earliest entries of the range. */
+async function readTimerIndex(
+  { ports }: HostServices,
+  shard: ShardKey,
+  { after, endMs, limit }: TimerRange,
+): Promise<TimerEntry[]> {
+  // No id sorts between an id and that id with a zero appended.
+  const from = after === undefined ? [] : [after.ms, `${after.id}\0`]
+  const start = keys.index(shard, 'timers', ...from)
+  const end = keys.index(shard, 'timers', endMs)
+  const entries: TimerEntry[] = []
+  for await (const { key } of ports.db.scan({ start, end, limit, keysOnly: true })) entries.push(parseTimerKey(key))
+  return entries
+}
