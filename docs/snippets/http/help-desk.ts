@@ -26,7 +26,7 @@ export const Ticket = entity(
         if (ctx.exists) throw new RejectedError('ALREADY_OPENED')
         ctx.emit('moved', 'open')
         const slaId = ctx.scopedId('sla')
-        ctx.send(sla, slaId).start(undefined, { owner: null })
+        ctx.send(sla, slaId).start()
         return slaId
       },
       answer(ctx) {

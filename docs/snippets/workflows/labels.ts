@@ -8,7 +8,7 @@ export const payment = workflow('payment', { input: z.int().positive(), shards: 
 )
 
 export function pay(app: App, tenant: string, cents: number) {
-  return app.start(payment, cents, { labels: { tenant }, owner: null })
+  return app.start(payment, cents, { labels: { tenant } })
 }
 
 export function stuckPayments(app: App, tenant: string) {

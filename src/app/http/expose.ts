@@ -5,7 +5,7 @@ import { workflowOf } from '../model/workflow/definitions/definition.js'
 import type { ExposedEntityParts, ExposeEntityOptions, ExposeWorkflowOptions } from './expose-options.js'
 import { expectEntityExposure, expectWorkflowExposure } from './exposure-checks.js'
 import type { AccessOf, ApiOf, Listed, Mistakes, NamesOf, StartAccessOf } from './exposure-types.js'
-import { operationsOf, type RunOperation } from './rules.js'
+import { type RunOperation } from './rules.js'
 
 /** The options of {@link expose}, in a form from which the compiler infers what they list. */
 type ExposeOptions<
@@ -42,17 +42,6 @@ export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWork
   readonly definition: Entity
   /** Carries the types of what is exposed, for the browser client. It does not exist at run time. */
   readonly api?: Api
-}
-
-/** Returns the workflows among the exposures that have anything which only the owner of a run may use. */
-export function ownedWorkflowsIn(exposures: readonly Exposure[]): string[] {
-  const isForOwners = (exposure: Exposure) => {
-    const { signals = [], updates = [], published = [] } = exposure
-    const operations = operationsOf(exposure).filter((each) => each !== 'start')
-    return exposure.sharedWith !== 'everybody' && [operations, signals, updates, published].flat().length > 0
-  }
-  const workflows = exposures.filter(({ definition }) => definitionOf(definition).category === 'workflow')
-  return workflows.filter(isForOwners).map(({ definition }) => definition.type)
 }
 
 /**

@@ -20,7 +20,6 @@ import {
 import { NodeLogger } from '../../common/process/node-logger.js'
 import { hostModuleUrl } from '../../common/process/package.js'
 import { listenOnPort, type PortRange } from '../../common/process/port-range.js'
-import { ownedWorkflowsIn } from '../http/expose.js'
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
@@ -31,7 +30,6 @@ import type { App, AppOptions } from '../model/app-types.js'
 import { definitionsIn, listedDefinitions } from '../model/entity/definition.js'
 import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
-import { OwnedWorkflows } from '../model/workflow/api/owned-workflows.js'
 import { tasksIn } from '../model/workflow/api/task.js'
 import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
@@ -295,7 +293,6 @@ export async function startApp(
   const watchdog = watchdogOptions(db, options, { isHost })
   const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
   const userCode = new ProcessUserCodeRunner(watchdog && { ...watchdog, runnerFd: deployment?.runnerFd }, logger)
-  const ownedWorkflows = new OwnedWorkflows()
   const ports = {
     db,
     versions: connectionOf(db).core,
@@ -315,7 +312,6 @@ export async function startApp(
     handsOverAtOnce: deployment?.isDevelopment,
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
-    ownedWorkflows,
   }
   const app = await openApp(ports, {
     name: options.name,
@@ -347,14 +343,10 @@ export async function startApp(
     graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
   }
   const httpServices: { close(): Promise<void> }[] = []
-  const requireOwners = ({ expose = [] }: HttpHandlerOptions) => {
-    for (const workflow of ownedWorkflowsIn(expose)) ownedWorkflows.add(workflow)
-  }
   const httpHandler = (handlerOptions: HttpHandlerOptions) => {
     expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
     const service = new HttpService(httpDeps, handlerOptions)
     httpServices.push(service)
-    requireOwners(handlerOptions)
     return createHandler(service)
   }
   const closeApp = app.close.bind(app)
@@ -374,10 +366,7 @@ export async function startApp(
   try {
     if (app.host === null) await httpDeps.pause.refresh()
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
-    if (gateway !== null) {
-      httpServices.push(gateway)
-      requireOwners(options)
-    }
+    if (gateway !== null) httpServices.push(gateway)
     const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
     const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null

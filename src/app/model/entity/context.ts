@@ -255,7 +255,6 @@ export class HandlerContext {
         const commit = this.#currentCommit()
         const { limits } = this.#entity
         expectMessageArguments?.(name, values)
-        this.#entity.definition.expectSendable?.({ type, name, args: values })
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
         this.#safeguards.expectUnshared('a message', values, this.#scope)
         addMessage(this.#entity, commit, { type, to, name, args })

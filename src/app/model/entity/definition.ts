@@ -79,8 +79,6 @@ export interface EntityDefinition {
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
   /** For built-in types: throws if `ctx.send` may not pass these arguments to a command of this type. */
   readonly expectMessageArguments?: (command: string, args: readonly unknown[]) => void
-  /** Set by the host: throws if a handler of this type may not send this message. */
-  readonly expectSendable?: (message: { type: string; name: string; args: readonly unknown[] }) => void
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, ViewDefinition>
   readonly onRejected: Handler | undefined

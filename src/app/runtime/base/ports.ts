@@ -7,7 +7,6 @@ import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/views/view.js'
-import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { AsyncContext } from '../../model/workflow/api/task.js'
 import type { HostScheduler } from './host-scheduler.js'
 import type { TaskIsolation } from './isolation.js'
@@ -143,8 +142,6 @@ export interface AppPorts {
   readonly handsOverAtOnce?: boolean | undefined
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
-  /** Undefined if the process cannot serve HTTP, as in the simulator. */
-  readonly ownedWorkflows?: OwnedWorkflows | undefined
   readonly limits: AppLimits
 }
 

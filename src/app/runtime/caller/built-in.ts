@@ -15,7 +15,6 @@ import {
 import type { CheckedHashes } from '../../model/entity/machine.js'
 import type { EntityTypeRow } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values/values.js'
-import type { OwnedWorkflows } from '../../model/workflow/api/owned-workflows.js'
 import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
@@ -28,7 +27,6 @@ export interface AppContext extends HandleContext {
   readonly db: Holdfast
   readonly directory: Directory
   readonly timeoutMs: number
-  readonly ownedWorkflows: OwnedWorkflows | undefined
 }
 
 /** What the HTTP server adds to a call that it makes for a client. */

@@ -76,7 +76,6 @@ export async function startRun(
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
-  context.ownedWorkflows?.expectOwner(run.workflow, runOptions)
   const large = largeInputOf({ type: run.workflow, id }, input)
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
@@ -106,9 +105,7 @@ export async function invokeRun(
   const { timeout, ...startOptions } = options
   // An invalid timeout must be reported before the run is started.
   resultTimeoutMs(context, { timeout })
-  // Nobody learns the generated id of this run, so it cannot be meant for a user.
-  const owner = startOptions.id === undefined ? (startOptions.owner ?? null) : startOptions.owner
-  return (await startRun(context, workflow, input, { ...startOptions, owner })).result({ timeout })
+  return (await startRun(context, workflow, input, startOptions)).result({ timeout })
 }
 
 function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'timeout'>): number | null {

@@ -38,7 +38,6 @@ import { SCHEDULER } from '../../model/schedule/scheduler.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from '../../model/schedule/types.js'
 import type { InvokeOptions, RunFilter, RunList, StartOptions } from '../../model/workflow/api/run-types.js'
 import { type TaskDefinition, tasksIn } from '../../model/workflow/api/task.js'
-import type { RunOptions } from '../../model/workflow/api/types.js'
 import { withHostedVersions } from '../../model/workflow/definitions/definition.js'
 import type { HostLoad } from '../base/load.js'
 import type { EntityAddress } from '../base/messages.js'
@@ -167,17 +166,6 @@ export function pauseFollowerOf(app: App): PauseFollower {
   return (app as AppImpl).pause
 }
 
-/** Makes a handler fail if it starts a run without the owner that it needs. The receiver would find out too late. */
-function withOwnerCheck(definition: EntityDefinition, { ownedWorkflows }: AppPorts): EntityDefinition {
-  if (ownedWorkflows === undefined) return definition
-  return {
-    ...definition,
-    expectSendable({ type, name, args: [, options] }) {
-      if (name === 'start') ownedWorkflows.expectOwner(type, options as RunOptions | undefined)
-    },
-  }
-}
-
 /** The components that only a host has. */
 interface Hosting {
   readonly owner: ShardOwner
@@ -224,7 +212,6 @@ class AppImpl implements App {
       directory: this.#router.directory,
       timeoutMs,
       limits: ports.limits,
-      ownedWorkflows: ports.ownedWorkflows,
       polls: new Set<() => void>(),
       isClosed: false,
       nowMs: () => this.nowMs(),
@@ -267,7 +254,7 @@ class AppImpl implements App {
       // From now on, this host's heartbeats and claims fail if the app is deleted, even if it is then created again.
       router.directory.incarnation = await joinIncarnation(ports.db, router.directory.app)
       const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
-      const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, withOwnerCheck(each, ports)]))
+      const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
       await this.pause.refresh()
       const name = newHostId(ports.hostName, randomName(ports.random, 12))
       const worker = new Worker(ports, router, name, tasks, this)

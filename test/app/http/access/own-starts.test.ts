@@ -1,4 +1,4 @@
-// Every way in which the app's own code starts a run, against every kind of exposure.
+// Every way in which the app's own code starts a run of an exposed workflow, and who can then reach that run.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { consumer, entity, expose, fn, type RunningApp } from '../../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
@@ -6,11 +6,9 @@ import { openApp } from '../fixtures.js'
 
 type Options = { owner?: string | null }
 
-const ADVICE = 'pass the option owner'
 const shards = 1
 const authorize = 'everybody'
-const job = (name: string) => fn(name, { shards }, () => 'done')
-const report = job('report')
+const report = fn('report', { shards }, () => 'done')
 const Desk = entity(
   'desk',
   { shards, initialState: () => ({}), events: { ordered(_, _order: { id: string; options: Options }) {} } },
@@ -32,18 +30,16 @@ const orders = consumer('orders', { source: Desk }, async (commits, ctx) => {
   }
 })
 
-const EXPOSURES = [
-  ['is shared with some', expose(job('staff'), { authorize, sharedWith: ({ caller }) => caller === 'sam' }), true],
-  ['is shared with everybody', expose(job('public'), { authorize, sharedWith: 'everybody' }), false],
-  ['can only be started', expose(job('blind'), { authorize, operations: ['start'] }), false],
-] as const
-
 let cluster: LocalCluster
 let app: RunningApp
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  const modules = [Desk, orders, report, ...EXPOSURES.map(([, { definition }]) => definition)]
-  app = await openApp(cluster, { modules, http: '127.0.0.1:0', expose: [expose(report, { authorize })] })
+  app = await openApp(cluster, {
+    modules: [Desk, orders, report],
+    http: '127.0.0.1:0',
+    authenticate: ({ headers }) => headers.get('user'),
+    expose: [expose(report, { authorize, authorizeId: () => true })],
+  })
 })
 afterAll(async () => {
   await app.close()
@@ -62,26 +58,37 @@ const STARTS: Record<string, (id: string, options: Options) => Promise<unknown>>
   },
 }
 
-describe.each(Object.entries(STARTS))('a start of an exposed workflow by %s', (way, start) => {
-  it('fails without an owner', async () => {
-    await expect(start(way, {})).rejects.toThrow(ADVICE)
+async function statusFor(user: string | null, method: 'GET' | 'PUT', id: string): Promise<number> {
+  const path = `/-/runs/report/${encodeURIComponent(id)}${method === 'GET' ? '/result' : ''}`
+  const response = await fetch(app.url + path, { method, headers: user === null ? {} : { user } })
+  await response.arrayBuffer()
+  return response.status
+}
+
+describe.each(Object.entries(STARTS))('a run of an exposed workflow that is started by %s', (way, start) => {
+  async function complete(id: string, options: Options): Promise<string> {
+    await start(id, options)
+    expect(await app.getRun(report, id).result()).toBe('done')
+    return id
+  }
+
+  it.each([{}, { owner: null }])('with the options %j admits no client', async (options) => {
+    const id = await complete(`${way} ${Object.keys(options)} closed`, options)
+    expect([await statusFor('ann', 'GET', id), await statusFor(null, 'GET', id)]).toEqual([404, 404])
   })
 
-  it.each(['ann', null])('works with the owner %s', async (owner) => {
-    await start(`${way} ${owner}`, { owner })
-    expect(await app.getRun(report, `${way} ${owner}`).result()).toBe('done')
+  it('without an owner cannot be taken over by its id', async () => {
+    const id = await complete(`${way} taken`, {})
+    expect([await statusFor('ann', 'PUT', id), await statusFor(null, 'PUT', id)]).toEqual([409, 409])
+  })
+
+  it('with an owner admits only that caller', async () => {
+    const id = await complete(`${way} owned`, { owner: 'ann' })
+    expect([await statusFor('ann', 'GET', id), await statusFor('bob', 'GET', id)]).toEqual([200, 404])
   })
 })
 
-it('app.invoke without an id needs no owner, because nobody else can find its run', async () => {
-  expect(await app.invoke(report)).toBe('done')
+it("a start without an owner does not join a visitor's run that has its id", async () => {
+  expect(await statusFor('eve', 'PUT', 'next')).toBe(202)
+  await expect(app.start(report, undefined, { id: 'next' })).rejects.toMatchObject({ code: 'ALREADY_STARTED' })
 })
-
-it.each(EXPOSURES)(
-  'a mounted workflow that %s needs an owner only if that matters',
-  async (_, exposure, needsOwner) => {
-    app.httpHandler({ expose: [exposure] })
-    const outcome = await app.start(exposure.definition.type).then(() => 'started', String)
-    expect(outcome).toContain(needsOwner ? ADVICE : 'started')
-  },
-)

@@ -133,7 +133,7 @@ export interface SchedulingOptions {
    * has `sharedWith`. Null stands for no owner. If the id has a run with another owner, the start is rejected with
    * `ALREADY_STARTED`, so to join the run of a visitor, name that visitor.
    *
-   * @defaultValue no owner. If the app exposes the workflow's runs, a start without this option fails with `INVALID_ARGUMENT`.
+   * @defaultValue null, which admits no client
    */
   readonly owner?: string | null | undefined
 }

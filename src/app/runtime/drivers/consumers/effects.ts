@@ -193,7 +193,6 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       const sender = (name: string, ...args: unknown[]) => {
         const effects = activeEffects()
         expectMessageArguments?.(name, args)
-        shard.definition.expectSendable?.({ type, name, args })
         // Nest the arguments as deeply as the commit will, so that a depth error is thrown to the handler, and not
         // during the commit. The message is later sent with a decoded copy, which the handler cannot change.
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
