@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { RESERVED_NAMES } from '../../src/app/model/entity/definition.js'
+import { isReservedName } from '../../src/app/model/entity/definition.js'
 import { fromStoredCommit, type StoredCommit } from '../../src/app/model/entity/log/commit.js'
 import { PendingWork } from '../../src/app/model/entity/pending/pending-work.js'
 import { type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
@@ -251,7 +251,7 @@ function withInvocation(context: Context, target: 'command' | 'view', command: C
     .action(
       async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {
         const args = texts.map((text, index) => parseValue(`argument ${index + 1}`, text))
-        if (target === 'command' && RESERVED_NAMES.includes(name))
+        if (target === 'command' && isReservedName(name))
           throw invalidArgument('the name', name, `a command of ${type}`)
         const reply = await withAppOf(context, options, ['entity', type], (app) => {
           const anonymous = app.entity(type, id)

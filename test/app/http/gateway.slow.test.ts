@@ -214,7 +214,7 @@ describe('commands and views over HTTP', () => {
     expect((await send('HEAD /box/x%252F.y/value')).resume().statusCode).toBe(200)
   })
 
-  it.each([...RESERVED_NAMES, '__proto__'])('does not serve %s as a command', async (name) => {
+  it.each([...RESERVED_NAMES, '$add', '__proto__'])('does not serve %s as a command', async (name) => {
     expect((await fetchJson(`POST /box/a/${name}`)).json).toBe(`/box/a/${name}`)
   })
 

@@ -116,6 +116,11 @@ export const RESERVED_NAMES: readonly string[] = [
   'constructor',
 ]
 
+/** Whether no command can have this name. Names that begin with `$` are kept for methods that handles may get later. */
+export function isReservedName(name: string): boolean {
+  return name.startsWith('$') || RESERVED_NAMES.includes(name)
+}
+
 /** The caller name with which the SDK invokes built-in commands. Neither `as()` nor an HTTP request can use it. */
 export const INTERNAL_CALLER = '/'
 
@@ -215,9 +220,10 @@ export function entity<
   })
   const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
   if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
-  const reserved = RESERVED_NAMES.find((name) => Object.hasOwn(behavior.commands, name))
+  const reserved = Object.keys(behavior.commands).find(isReservedName)
   if (reserved !== undefined) {
-    throw invalidArgument(`a command of ${type}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
+    const expected = `a name other than ${RESERVED_NAMES.join(', ')}, which does not begin with "$"`
+    throw invalidArgument(`a command of ${type}`, reserved, expected)
   }
   const badTimer = Object.keys(behavior.timers ?? {}).find((name) => !isTimerHandlerName(name))
   if (badTimer !== undefined)

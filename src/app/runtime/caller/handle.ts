@@ -9,7 +9,7 @@ import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { EntityWatchOptions, HandleOptions } from '../../model/app-types.js'
 import type { Visitor } from '../../model/entity/calls/visitor.js'
-import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
+import { expectCaller, expectId, isReservedName } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { EncodedArguments } from '../../model/entity/values/schema.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values/values.js'
@@ -63,7 +63,7 @@ export class UntypedEntityHandle {
       {
         // `handle` is the object whose property is read. `#context in handle` rules out the prototypes themselves.
         get(plain, name, handle: object) {
-          const isCommand = typeof name === 'string' && !RESERVED_NAMES.includes(name) && #context in handle
+          const isCommand = typeof name === 'string' && !isReservedName(name) && #context in handle
           return isCommand ? (...args: unknown[]) => handle.#call(name, args) : Reflect.get(plain, name, handle)
         },
       },

@@ -1,7 +1,7 @@
 /** The forms that start a run and call a command. They keep their input, so that a mistake is easy to correct. */
 
 import { parseArguments } from '../../../app/http/request.js'
-import { RESERVED_NAMES } from '../../../app/model/entity/definition.js'
+import { isReservedName } from '../../../app/model/entity/definition.js'
 import { expectPriority } from '../../../app/model/limit/priority.js'
 import type { IdReuse, StartSignal } from '../../../app/model/workflow/api/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
@@ -82,7 +82,7 @@ export async function callPage(request: ConsoleRequest): Promise<Page> {
 export async function callCommand(request: ConsoleRequest): Promise<Content> {
   const { app, type } = await request.storedType('entity')
   const [id, command, caller] = [request.text('id'), request.text('command'), request.optional('caller')]
-  if (RESERVED_NAMES.includes(command) || command in Object.prototype)
+  if (isReservedName(command) || command in Object.prototype)
     throw invalidArgument('command', command, `a command of ${type}`)
   const args = parseArguments('the arguments', request.optional('args') ?? '')
   const reply = await request.withApp((opened) => {
