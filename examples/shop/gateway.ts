@@ -1,20 +1,13 @@
 // A deployed shop listens on no port of its own. Holdfast's gateway serves the API, and passes the rest to Fastify.
 import type { FastifyInstance, InjectOptions } from 'fastify'
-import { connect, type Holdfast } from 'holdfast'
-import type { FetchContext } from 'holdfast/app'
+import type { FetchContext, RequestContext } from 'holdfast/app'
 import { authenticate } from './login.js'
 import { createSite } from './server.js'
 
-let client: Promise<Holdfast> | undefined
 let site: FastifyInstance | undefined
 
-export async function authenticateAtGateway({ headers }: Request): Promise<string> {
-  // It connects on first use, because main.ts and the tests load this file before they have a cluster.
-  client ??= connect().catch((error) => {
-    client = undefined
-    throw error
-  })
-  return authenticate(await client, headers.get('cookie'))
+export function authenticateAtGateway({ headers }: Request, { db }: RequestContext): Promise<string> {
+  return authenticate(db, headers.get('cookie'))
 }
 
 export async function serveSite(request: Request, { db, app, address }: FetchContext): Promise<Response> {

@@ -19,12 +19,13 @@ export type { AttachOptions, HttpHandler } from './http/handler.js'
 export { type ExposeListOptions, exposeList, type ListBounds, type ListContext } from './http/lists/expose-list.js'
 export { fromNodeHandler } from './http/node-handler.js'
 export type {
+  AuthenticateContext,
   Authentication,
-  ClientInfo,
   CorsOptions,
   FetchContext,
   HttpHandlerOptions,
   HttpOptions,
+  RequestContext,
 } from './http/options.js'
 export type { AccessRule, HttpAccess, RunOperation } from './http/rules.js'
 export type {

@@ -1,3 +1,4 @@
+import type { Holdfast } from '../../client/types.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { App } from '../model/app-types.js'
 import type { HostScheduler } from '../runtime/base/host-scheduler.js'
@@ -15,6 +16,7 @@ const WRITE_BYTES_MAX = 64 * 1024
 /** State shared by all requests of one service. */
 export interface ServiceState extends AccessHookDeps {
   readonly app: App
+  readonly db: Holdfast
   readonly streamMsMax: number
   readonly scheduler: HostScheduler
   readonly admission: Admission

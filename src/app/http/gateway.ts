@@ -1,5 +1,4 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { Holdfast } from '../../client/types.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type HostPort, isLoopback, parseAddress } from '../../common/process/addresses.js'
@@ -40,7 +39,6 @@ export function gatewayAddress(options: HttpOptions, hasTls = false): HostPort |
 }
 
 interface GatewayDeps extends HttpDeps {
-  readonly db: Holdfast
   /** The secret with which runners vouch for the addresses of their clients. Only a deployed app has one. */
   readonly proxyKey?: string | undefined
 }

@@ -1,9 +1,11 @@
 import { every } from '../runtime/base/timing.js'
 import { type AccessHookDeps, callAccessHook } from './hooks.js'
-import type { Authentication, HttpHandlerOptions } from './options.js'
+import type { Authentication, HttpHandlerOptions, RequestContext } from './options.js'
 import type { Transport } from './transport.js'
 
-/** What `authenticate` gets. */
+type LoginDeps = AccessHookDeps & Pick<RequestContext, 'app' | 'db'>
+
+/** The request whose caller `authenticate` identifies. */
 type Credentials = Pick<Transport, 'request' | 'native'>
 
 /**
@@ -12,14 +14,14 @@ type Credentials = Pick<Transport, 'request' | 'native'>
  * checks share one call of the hook, so its cost does not grow with the number of streams.
  */
 export class Login {
-  readonly #deps: AccessHookDeps
+  readonly #deps: LoginDeps
   readonly #credentials: Credentials
   readonly #address: string | null
   readonly #renewals = new Set<() => void>()
   #pending: Promise<Authentication> | null = null
   #stopTimer = () => {}
 
-  constructor(deps: AccessHookDeps, credentials: Credentials, address: string | null) {
+  constructor(deps: LoginDeps, credentials: Credentials, address: string | null) {
     this.#deps = deps
     this.#credentials = credentials
     this.#address = address
@@ -28,7 +30,8 @@ export class Login {
   check(authenticate: NonNullable<HttpHandlerOptions['authenticate']>): Promise<Authentication> {
     if (this.#pending !== null) return this.#pending
     const { request, native } = this.#credentials
-    const hook = () => authenticate(request, native as never, { address: this.#address })
+    const { app, db } = this.#deps
+    const hook = () => authenticate(request, { app, db, address: this.#address, native: native as never })
     const forget = () => {
       this.#pending = null
     }

@@ -12,13 +12,30 @@ import type { WrappedNodeHandler } from './node-handler.js'
  */
 export type Authentication = string | null | { readonly caller: string; readonly expiresAt: number | Date }
 
-/** Where a request comes from. */
-export interface ClientInfo {
+/** What both `authenticate` and `fetch` get with a request. */
+export interface RequestContext {
+  /** Calls entities and starts runs. Such calls have no `ctx.caller`, unless you use a handle's `as`. */
+  readonly app: App
+  /** The app's client of the store. */
+  readonly db: Holdfast
   /**
    * The client's IP address, after any `trustedProxies`. It is null only in your own server, if that does not tell it, as
    * in `api.fetch(request)` without a second argument.
    */
   readonly address: string | null
+}
+
+/**
+ * The second argument of the `authenticate` option.
+ *
+ * @example
+ * ```ts
+ * app.httpHandler({ authenticate: (_, { native }: AuthenticateContext<{ user?: string }>) => native.user ?? null })
+ * ```
+ */
+export interface AuthenticateContext<Native = unknown> extends RequestContext {
+  /** The request object of Node, Express or Fastify, or the context of Hono, where middleware may have left a user. */
+  readonly native: Native
 }
 
 /** Lets the pages of other sites use the API. */
@@ -56,11 +73,11 @@ export interface HttpHandlerOptions {
    * its code is `UNAUTHENTICATED`. Commands and `perCaller` views see the name as `ctx.caller`. For an
    * open stream it is called again every five seconds, and the stream ends unless it returns the same name.
    *
-   * `native` is the request object of Node, Express or Fastify, or the context of Hono. Declare its type to use it.
+   * The {@link AuthenticateContext} has `db` and `app`, to look up a session or an API key. To use its `native`, declare that type.
    * @defaultValue a gateway with TLS serves only users of the cluster, under their names; otherwise null
    */
   readonly authenticate?:
-    | ((request: Request, native: never, client: ClientInfo) => Authentication | Promise<Authentication>)
+    | ((request: Request, context: AuthenticateContext<never>) => Authentication | Promise<Authentication>)
     | undefined
   /**
    * The query parameters that `authenticate` or your middleware reads, such as `['token']`. Any other one that a route
@@ -109,11 +126,7 @@ export interface HttpHandlerOptions {
 }
 
 /** The second argument of the `fetch` option. */
-export interface FetchContext extends ClientInfo {
-  /** Calls entities and starts runs. Such calls have no `ctx.caller`, unless you use a handle's `as`. */
-  readonly app: App
-  /** The app's client of the store. */
-  readonly db: Holdfast
+export interface FetchContext extends RequestContext {
   /**
    * Identifies this request's caller as the exposed routes do, and returns its name, or null if it is anonymous.
    *

@@ -1,4 +1,5 @@
 import { TrieRouter } from 'hono/router/trie-router'
+import type { Holdfast } from '../../client/types.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -42,6 +43,7 @@ import type { Transport } from './transport.js'
 
 export interface HttpDeps extends HookDeps {
   readonly app: App
+  readonly db: Holdfast
   readonly name: string
   /** That of the app. Without it, the service has one of its own. */
   readonly scheduler?: HostScheduler
@@ -104,6 +106,7 @@ export class HttpService {
     this.#origins = new OriginPolicy(options)
     this.shared = {
       app: deps.app,
+      db: deps.db,
       clock: deps.clock,
       scheduler: deps.scheduler ?? new HostScheduler(deps.clock),
       limits: deps.limits,

@@ -329,6 +329,7 @@ export async function startApp(
   const guard = isGuarded && httpAddress !== null ? new GatewayGuard(security, options, httpAddress) : null
   const httpDeps = {
     app,
+    db,
     pause: pauseFollowerOf(app),
     name: options.name,
     clock: realClock,
@@ -365,7 +366,7 @@ export async function startApp(
   const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
     if (app.host === null) await httpDeps.pause.refresh()
-    const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
+    const gateway = httpAddress && new HttpGateway({ ...httpDeps, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
     const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
     const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))

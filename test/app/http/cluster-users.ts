@@ -22,6 +22,8 @@ export async function serveToClusterUser(app: App, user: string, expose: HttpHan
   const run = <T>(_: unknown, action: () => T) => action()
   const deps = {
     app,
+    // Only `authenticate` and `fetch` get the store, and this service has neither.
+    db: undefined as never,
     name: 'shop',
     guard: new GatewayGuard(security, { name: 'shop' }, { host: '127.0.0.1', port: 0 }),
     graceMs: 0,

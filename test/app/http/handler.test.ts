@@ -10,6 +10,7 @@ import * as v from 'valibot'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import {
+  type AuthenticateContext,
   type Exposure,
   entity,
   expose,
@@ -101,7 +102,7 @@ describe.each([
 
   /** Starts a server with the handler. Each test gets a cart of its own. */
   async function serve(cartId: string) {
-    const authenticate = (_: Request, { user }: { user: string }) => user
+    const authenticate = (_: Request, { native }: AuthenticateContext<{ user: string }>) => native.user
     const api = app.httpHandler({
       basePath,
       expose: [CART, expose(double, { authorize: 'everybody' })],

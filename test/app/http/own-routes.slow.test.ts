@@ -161,6 +161,19 @@ describe('fetch', () => {
     expect([response.status, await response.json(), await cluster.db.get('note')]).toEqual([201, 2, 'hello'])
   })
 
+  it('shares its context with authenticate, which can look up an API key', async () => {
+    await cluster.db.put(['api-key', 'k1'], 'ann')
+    const { url } = await serve(async (_, { authenticate }) => Response.json(await authenticate()), {
+      async authenticate({ headers }, { app, db, address }) {
+        const user = await db.get<string>(['api-key', headers.get('api-key')!])
+        return `${user} at ${address} with ${await app.entity(Cart, user!).query('count')}`
+      },
+    })
+    expect(await (await fetch(url, { headers: { 'api-key': 'k1' } })).json()).toBe('ann at 127.0.0.1 with 0')
+    // @ts-expect-error: the second argument is not the framework's request
+    defineApp({ authenticate: (_, request: { user?: { id: string } }) => request.user?.id ?? null })
+  })
+
   it('gets only what no exposed route or asset matches', async () => {
     const { url } = await serve(() => new Response('own'), {
       assets,

@@ -9,7 +9,13 @@ import { createServer as createViteServer } from 'vite'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { gatewayLimits } from '../../../src/app/http/limits.js'
-import { expose, type HttpHandler, type HttpHandlerOptions, type RunningApp } from '../../../src/app/index.js'
+import {
+  type AuthenticateContext,
+  expose,
+  type HttpHandler,
+  type HttpHandlerOptions,
+  type RunningApp,
+} from '../../../src/app/index.js'
 import { PROTOCOL } from '../../../src/browser/protocol.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -154,8 +160,12 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
     const api = app.httpHandler({
       ...OPTIONS,
       basePath: ['Express', 'Fastify'].includes(name) ? '' : '/api',
-      authenticate: (request, { user }: { user?: string }, { address }) =>
-        request.headers.has('from') ? address : (user ?? authenticate(request)),
+      authenticate: async (request, context: AuthenticateContext<{ user?: string }>) => {
+        const key = request.headers.get('api-key')
+        if (key !== null)
+          return `${await context.db.get(['api-key', key])} ${await context.app.entity(Cart, key).query('count')}`
+        return request.headers.has('from') ? context.address : (context.native.user ?? authenticate(request))
+      },
     })
     server = await FRAMEWORKS[name]!(api, async (native, header) => {
       seen.push(header('cookie'))
@@ -185,6 +195,13 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
 
   it('answers a wrong method with 405', async () => {
     expect((await fetch(`${url}/cart/a/add`, { method: 'DELETE' })).status).toBe(405)
+  })
+
+  it('lets authenticate ask the store and an entity, for a socket and for a request', async () => {
+    await cluster.db.put(['api-key', 'k1'], 'ann')
+    const headers = { 'api-key': 'k1' }
+    const response = await fetch(`${url}/cart/a/whoAmI`, { method: 'POST', headers })
+    expect([await connectPage(url, { headers }).whoAmI(), await response.json()]).toEqual(['ann 0', 'ann 0'])
   })
 
   it("tells authenticate the client's address", async () => {

@@ -87,6 +87,7 @@ export class Servers {
     if (known !== undefined) return known
     const deps: HttpDeps = {
       app: server,
+      db: server.db,
       name: APP,
       graceMs: 8_000,
       clock: process.clock,

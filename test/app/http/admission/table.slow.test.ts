@@ -444,7 +444,7 @@ describe.each([
     const seen: unknown[] = []
     const { visitor } = await startGateway({
       trustedProxies,
-      authenticate({ headers }, _native, client) {
+      authenticate({ headers }, client) {
         seen.push(client.address, headers.get('x-forwarded-for'))
         return null
       },

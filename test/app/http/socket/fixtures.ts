@@ -153,6 +153,7 @@ export class SocketWorld {
     const deps = {
       ...extraDeps,
       app,
+      db: (app as SimHost).db,
       name: 'test',
       graceMs: 8_000,
       clock: (app as SimHost).process.clock,

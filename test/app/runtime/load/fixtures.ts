@@ -148,6 +148,7 @@ export class LoadWorld {
     const service = new HttpService(
       {
         app: server,
+        db: server.db,
         name: 'test',
         graceMs: TIMEOUT_MS,
         clock: process.clock,

@@ -46,6 +46,7 @@ export class SimulatedWorld implements World {
   fetch(path: string, init?: RequestInit): Promise<Response> {
     const deps: HttpDeps = {
       app: this.app,
+      db: this.#host.db,
       name: 'test',
       graceMs: 8_000,
       clock: (this.#host as SimHost).process.clock,

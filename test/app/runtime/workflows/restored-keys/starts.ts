@@ -148,6 +148,7 @@ function post(caller: string): Phase {
   return async (app) => {
     const deps = {
       app,
+      db: app.db,
       name: 'test',
       graceMs: 0,
       clock: app.process.clock,
