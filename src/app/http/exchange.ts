@@ -219,8 +219,11 @@ export class Exchange {
     chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   ): Promise<void> {
     this.writeHead(status, headers)
+    const body = this.request.method === 'HEAD' ? [] : chunks
+    // A transport holds the head back until the first write, and a quiet stream may have nothing to write for a long time.
+    if (Symbol.asyncIterator in body) await this.send('write', new Uint8Array(0))
     try {
-      for await (const chunk of this.request.method === 'HEAD' ? [] : chunks) {
+      for await (const chunk of body) {
         for (let at = 0; at < chunk.length; at += WRITE_BYTES_MAX)
           await this.send('write', chunk.subarray(at, at + WRITE_BYTES_MAX))
         if (this.#isClosed) return

@@ -225,6 +225,15 @@ describe('fetch', () => {
     await vi.waitFor(() => expect(cancel).toHaveBeenCalled(), 60_000)
   })
 
+  it('sends the status and headers before the first chunk of the body', async () => {
+    const { readable, writable } = new TransformStream()
+    const { url } = await serve(() => new Response(readable, { status: 201, headers: { 'x-name': 'é' } }))
+    const response = await fetch(url, { signal: AbortSignal.timeout(10_000) })
+    expect([response.status, response.headers.get('x-name')]).toEqual([201, 'é'])
+    await new Blob(['late']).stream().pipeTo(writable)
+    expect(await response.text()).toBe('late')
+  })
+
   it('breaks the connection if the body fails', async () => {
     const { url } = await serve(
       () => new Response(new ReadableStream({ pull: (each) => each.enqueue('text' as never) })),

@@ -43,6 +43,7 @@ export const Room = entity(
 export default defineApp({
   expose: [expose(Room, { commands: ['open'], live: { views: ['ticks'] }, authorize: 'everybody' }), expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'], authorize: 'everybody' })],
   authenticate: ${authenticate},
+  fetch: ({ url }) => url.endsWith('/quiet') ? new Response(new ReadableStream(), { status: 201 }) : new Response(null, { status: 404 }),
   cors: { origins: ['${FRIEND}'], sockets: true },
   publicOrigins: ['http://${nginxAddress}'],
   idleTimeout: '${idleTimeout}',
@@ -70,6 +71,12 @@ afterAll(async () => {
 })
 
 describe('through a runner', () => socketSuite('runner', runnerUrl))
+
+it("passes on the status of a route's quiet stream before its first chunk", async () => {
+  const response = await fetch(`${runnerUrl()}/quiet`, { signal: AbortSignal.timeout(30_000) })
+  expect(response.status).toBe(201)
+  await response.body!.cancel()
+})
 
 describe.skipIf(NGINX === undefined)('through nginx with the configuration in the guide', () => {
   let stop: () => Promise<void>
