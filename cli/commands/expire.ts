@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { formatDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
@@ -32,7 +33,7 @@ export function expireCommand(context: Context): Command {
       const condition = options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }
       const result = await withCluster(context, options, async (db) => {
         await expectDeletable(db, key)
-        return db.expire(key, ttl ?? null, condition)
+        return db.expire(key, ttl === undefined ? null : formatDuration(ttl), condition)
       })
       if (!result.updated) context.exitCode = EXIT_NOT_FOUND
       if (options.json) await writeJson(context.terminal, result)

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { formatDuration } from '../../src/common/base/duration.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { expectWritable } from '../data/write-guard.js'
@@ -20,7 +21,7 @@ export function incrementCommand(context: Context): Command {
     .option('--ttl <duration>', 'if the key is new, delete it after this time', duration())
     .addOption(rawOption())
     .action(async (text: string, by: number, options: ClusterOptions & { raw?: true; ttl?: number }) => {
-      const expiry = options.ttl === undefined ? {} : { ttl: options.ttl }
+      const expiry = options.ttl === undefined ? {} : { ttl: formatDuration(options.ttl) }
       const key = parseKey(text, options)
       const value = await withCluster(context, options, async (db) => {
         await expectWritable(db, key)

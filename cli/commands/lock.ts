@@ -42,7 +42,7 @@ exit code is 1 with --wait 0, and 3 after a longer --wait.`,
     .option(
       '--ttl <duration>',
       'how long the lock remains if this process dies (default: 10s)',
-      duration({ minMs: 1_000 }),
+      duration({ minMs: 1_000, maxMs: 86_400_000 }),
     )
     .option(
       '--wait <duration>',

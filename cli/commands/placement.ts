@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
+import { formatDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { REPLICAS_MAX, SNAPSHOT_RATE } from '../../src/common/base/placement.js'
 import { clusterCommand, commandGroup } from '../command.js'
@@ -130,7 +131,7 @@ function configureCommand(context: Context): Command {
         )
       await configure(context, options, {
         ...(replicas && { replicas }),
-        ...(deadAfter && { deadAfter }),
+        ...(deadAfter && { deadAfter: formatDuration(deadAfter) }),
         ...(leaderPreference && { leaderPreference: leaderPreference.join() === 'none' ? [] : leaderPreference }),
         ...(snapshotRate && { snapshotBytesPerSecond: snapshotRate }),
         ...(mergeRanges && { mergeRanges: mergeRanges === 'on' }),

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { Codec } from '../../src/client/index.js'
+import { formatDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { clusterCommand } from '../command.js'
@@ -50,7 +51,7 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
         return db.put(key, value, {
           codec: options.codec,
           raw: true,
-          ...(options.ttl === undefined ? {} : { ttl: options.ttl }),
+          ...(options.ttl === undefined ? {} : { ttl: formatDuration(options.ttl) }),
           ...(options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }),
           ...(options.ifAbsent === undefined ? {} : { ifAbsent: options.ifAbsent }),
         })

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander'
 import type { CredentialOptions } from '../../src/client/credentials.js'
 import { type Consistency, type ConsistencyOptions, consistencies } from '../../src/client/data/consistency.js'
-import { formatDuration, parseDuration } from '../../src/common/base/duration.js'
+import { formatDuration, isTimestamp, parseDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { OutputOptions } from '../output/terminal.js'
 import { parseSize, sizeArgument } from './size.js'
@@ -23,11 +23,17 @@ export function integer({
   }
 }
 
-/** Returns a parser for durations, given in milliseconds or with a unit. The parser returns milliseconds. */
+/**
+ * Returns a parser for durations, given in milliseconds or with a unit. The parser returns milliseconds.
+ * Pass them to the SDK through `formatDuration`, unless `maxMs` is so low that they cannot be taken for a timestamp.
+ */
 export function duration({ minMs = 1, maxMs = 36_500 * 86_400_000 } = {}): (text: string) => number {
   return (text) => {
     const ms = durationFromText(text)
-    if (ms >= minMs && ms <= maxMs) return ms
+    const isInBounds = ms >= minMs && ms <= maxMs
+    if (isInBounds && isTimestamp(Number(text)))
+      throw new InvalidArgumentError('Expected a length of time, not a timestamp. Give a long one a unit, as in 400d.')
+    if (isInBounds) return ms
     const bounds = `from ${formatDuration(minMs)} to ${formatDuration(maxMs)}`
     throw new InvalidArgumentError(
       `Expected a duration ${bounds}: milliseconds, or a number followed by ms, s, m, h or d.`,
@@ -142,7 +148,7 @@ export interface ReadCommandOptions {
 }
 
 export function readOptionsOf({ consistency, maxStaleness }: ReadCommandOptions): ConsistencyOptions {
-  return { consistency, ...(maxStaleness === undefined ? {} : { maxStaleness }) }
+  return { consistency, ...(maxStaleness === undefined ? {} : { maxStaleness: formatDuration(maxStaleness) }) }
 }
 
 export const keyTypeOption = () =>

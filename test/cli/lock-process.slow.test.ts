@@ -90,3 +90,14 @@ it('expire sets and removes a TTL, and count counts keys', async () => {
   expect([(await holdfast('expire login/b 1h')).exit, (await holdfast('expire login/a')).exit]).toEqual([1, 2])
   expect(await holdfast('count --prefix login/')).toMatchObject({ exit: 0, out: '1\n' })
 })
+
+it('a TTL can be a century, but not a timestamp', async () => {
+  const exitsWith = async (ttl: string) => {
+    const lines = [`put century x --ttl ${ttl}`, `expire century ${ttl}`, `increment centuries --ttl ${ttl}`]
+    const exits: number[] = []
+    for (const line of lines) exits.push((await holdfast(line)).exit)
+    return exits
+  }
+  expect(await exitsWith('36500d')).toEqual([0, 0, 0])
+  expect(await exitsWith(String(Date.now()))).toEqual([2, 2, 2])
+})

@@ -2,9 +2,6 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { Expiry } from '../../common/protocol/writes.js'
 
-/** As a Unix time in milliseconds, this is in 2001. As a TTL, it would be 31 years. */
-const TIMESTAMP_MIN = 1e12
-
 /**
  * The option that makes a key expire.
  * @inline
@@ -31,7 +28,5 @@ export function expiryOf({ ttl }: TtlOptions): Expiry {
       throw invalidArgument('ttl', String(ttl), 'a valid Date; a key without a TTL has no expiresAt')
     return { expiresAt: Math.max(0, ttl.getTime()) }
   }
-  if (typeof ttl === 'number' && ttl >= TIMESTAMP_MIN)
-    throw invalidArgument('ttl', ttl, "a length of time such as '30m', not a timestamp; for a deadline, pass a Date")
-  return { ttlMs: ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1 }) }
+  return { ttlMs: ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1, takesDate: true }) }
 }

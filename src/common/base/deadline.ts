@@ -23,7 +23,7 @@ export function parseDeadline(name: string, value: unknown): Deadline {
     durationMs(name, value.slice(1))
     return { ms: 0 }
   }
-  return { ms: durationMs(name, typeof value === 'number' ? Math.max(0, value) : value) }
+  return { ms: durationMs(name, typeof value === 'number' ? Math.max(0, value) : value, { takesDate: true }) }
 }
 
 export function dueTimeOf({ ms = 0, notBefore = 0 }: Partial<Deadline>, startedAt: number): number {

@@ -1,6 +1,9 @@
 /** The notation of durations. This file imports nothing, so that browsers can use it. */
 
-/** A length of time: a number of milliseconds, or a string such as `'500ms'`, `'5s'`, `'10m'`, `'1h'` or `'30d'`. */
+/**
+ * A length of time: a number of milliseconds, or a string such as `'500ms'`, `'5s'`, `'10m'`, `'1h'` or `'30d'`. A number
+ * of 10^12 or more, such as `Date.now() + 1000`, is a timestamp and is refused. So write over 31 years as a string.
+ */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
 export const DAY_MS = 86_400_000

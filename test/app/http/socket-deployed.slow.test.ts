@@ -62,7 +62,8 @@ beforeAll(async () => {
   nginxAddress = await freeAddress()
   const options = { apps: null, listen: '127.0.0.1', insecure: false, memoryMb: 2_048, spares: 0, logger: silentLogger }
   runner = await startRunnerService(cluster.db, { ...options, http: new Map([['shop', 0]]) })
-  await deploy('first', '5m')
+  // As a number, this timeout would be a timestamp, so the deploy also shows that a long string reaches the runner.
+  await deploy('first', '36500d')
 })
 afterAll(async () => {
   await runner.close(0)

@@ -14,7 +14,7 @@ import {
   invalidArgument,
 } from '../../../common/base/arguments.js'
 import { COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
-import { durationMs, parseDuration } from '../../../common/base/duration.js'
+import { durationMs, expectNoTimestamp, parseDuration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
 import { type Outcome, RejectedError } from './calls/outcome.js'
@@ -490,6 +490,7 @@ export function migrationMap(migrations: object, version: number): ReadonlyMap<s
 
 /** Validates the retention option `name` and returns it in milliseconds. `'forever'` becomes Infinity. */
 export function retentionMs(name: string, value: unknown): number {
+  expectNoTimestamp(name, value)
   const ms = value === 'forever' ? Number.POSITIVE_INFINITY : parseDuration(value)
   if (ms >= 1_000) return ms
   throw invalidArgument(name, value, "'forever', or a duration of at least one second, such as '90s', '1h' or '30d'")

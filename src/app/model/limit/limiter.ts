@@ -9,6 +9,7 @@
  * so the host's `LimiterDriver` scans them, and calls `refill` when the front runs low.
  */
 
+import { formatDuration } from '../../../common/base/duration.js'
 import type { Outcome } from '../entity/calls/outcome.js'
 import { type CommandHandlers, toEntityCommands } from '../entity/calls/typed-commands.js'
 import { HandlerContext } from '../entity/context.js'
@@ -96,7 +97,7 @@ export function withEffects<T>(
   const result = action()
   grantToWaiters(ctx)
   const dueMs = nextDueMs(ctx, limits)
-  if (dueMs !== null) ctx.setTimer('due', dueMs - ctx.nowMs)
+  if (dueMs !== null) ctx.setTimer('due', formatDuration(Math.ceil(dueMs - ctx.nowMs)))
   else if (ctx.state.holders.size === 0 && isEmpty(ctx.state.queue)) ctx.delete()
   else ctx.cancelTimer('due')
   return result

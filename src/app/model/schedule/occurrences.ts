@@ -117,5 +117,5 @@ function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): v
  */
 function plan(ctx: SchedulerContext, name: string, nextAt: number | null): void {
   ctx.emit('planned', { name, nextAt })
-  if (nextAt !== null) ctx.setTimer(`due:${name}`, nextAt > ctx.nowMs ? nextAt - ctx.nowMs : BATCH.delayMs)
+  if (nextAt !== null) ctx.setTimer(`due:${name}`, nextAt > ctx.nowMs ? new Date(nextAt) : BATCH.delayMs)
 }

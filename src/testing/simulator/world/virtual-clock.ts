@@ -1,5 +1,5 @@
 import { expectArgument } from '../../../common/base/arguments.js'
-import { type Duration, durationMs } from '../../../common/base/duration.js'
+import { type Duration, durationMs, expectNoTimestamp } from '../../../common/base/duration.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { boundToVirtualTime } from './timer-guard.js'
 
@@ -43,6 +43,7 @@ export function virtualClockOf({ wallMs, setTimer }: Clock, onError: (error: unk
 
 /** Like `durationMs`, but also accepts negative durations and keeps fractions of a millisecond. */
 export function signedDurationMs(name: string, value: Duration): number {
+  expectNoTimestamp(name, value)
   if (typeof value === 'number' && Number.isFinite(value)) return value
   return typeof value === 'string' && value.startsWith('-')
     ? -durationMs(name, value.slice(1))

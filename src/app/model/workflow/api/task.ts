@@ -12,7 +12,7 @@ import {
 import { type BackoffPolicy, backoffMs } from '../../../../common/base/backoff.js'
 import { brandClass, COPY_VERSION, hasBrand } from '../../../../common/base/brand.js'
 import { parseDeadline } from '../../../../common/base/deadline.js'
-import { type Duration, durationMs, timeoutMs } from '../../../../common/base/duration.js'
+import { type Duration, durationMs, formatDuration, timeoutMs } from '../../../../common/base/duration.js'
 import type { Random } from '../../../../common/base/ports.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../../entity/definition.js'
 import { limitSpecsOf } from '../../limit/limit.js'
@@ -256,7 +256,7 @@ function backoffOf(options: TaskOptions['backoff'] = {}): BackoffPolicy {
     max: 'a duration or undefined',
   })
   const initialMs = durationMs('backoff.initial', options.initial ?? BACKOFF_DEFAULT.initialMs, { minMs: 1 })
-  const { factor = BACKOFF_DEFAULT.factor, max = Math.max(initialMs, BACKOFF_DEFAULT.maxMs) } = options
+  const { factor = BACKOFF_DEFAULT.factor, max = formatDuration(Math.max(initialMs, BACKOFF_DEFAULT.maxMs)) } = options
   if (factor < 1) throw invalidArgument('backoff.factor', factor, 'a number of at least 1')
   return { ...BACKOFF_DEFAULT, initialMs, factor, maxMs: durationMs('backoff.max', max, { minMs: initialMs }) }
 }

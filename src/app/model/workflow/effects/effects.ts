@@ -6,7 +6,7 @@
  * which is set to the earliest of its deadlines.
  */
 
-import { DURATION_MS_MAX } from '../../../../common/base/duration.js'
+import { DURATION_NUMBER_MAX } from '../../../../common/base/duration.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { hasOutcome, hasResult, isFinished, isFunctionRun, type RunEntityState, type RunState } from '../state/run.js'
 import { indexOf } from '../state/step-index.js'
@@ -43,7 +43,7 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, timerDueMs = n
   if (dueMs === timerDueMs) return result
   // A date may be further away than a timer can be. The timer is then set again when it fires.
   if (dueMs === null) ctx.cancelTimer('due')
-  else ctx.setTimer('due', Math.min(dueMs - ctx.nowMs, DURATION_MS_MAX))
+  else ctx.setTimer('due', Math.min(dueMs - ctx.nowMs, DURATION_NUMBER_MAX))
   return result
 }
 
