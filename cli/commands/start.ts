@@ -20,6 +20,7 @@ import {
   SIZE_SETTING_MIN,
   type StartSettings,
   settingNames,
+  unknownVariables,
   variableOf,
 } from '../node/start-config.js'
 import { STOP_MS_MAX, stopWithTimeout } from '../node/stop.js'
@@ -126,7 +127,7 @@ takes more than 15 seconds, it exits with 3.`,
     )
     .option('--config <file>', `YAML configuration file (default: ${CONFIG_FILE}, if it exists)`)
     .action(async (flags: StartFlags) => {
-      context.exitCode = await runNode(await settingsOf(flags, context))
+      context.exitCode = await runNode(await settingsOf(flags, context), unknownVariables(context.terminal.env))
     })
 }
 
@@ -208,8 +209,13 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
 }
 
 /** Runs the node until it has stopped, and returns the exit code. */
-async function runNode(settings: NodeSettings): Promise<number> {
+async function runNode(settings: NodeSettings, ignoredVariables: readonly string[]): Promise<number> {
   const logger = processLogger(settings.logLevel)
+  for (const name of ignoredVariables)
+    logger.log(
+      'warn',
+      `the variable ${name} is unknown and has no effect; \`holdfast start --help\` lists the settings`,
+    )
   exitOnUncaughtError(logger)
   const stopRequested = waitForStop(logger)
   try {

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { parseSize } from '../input/size.js'
 
 export const CONFIG_FILE = 'holdfast.yaml'
+const ENVIRONMENT = 'the environment (HOLDFAST_…)'
 /** By default the HTTP port is this much above the client port. */
 export const HTTP_PORT_OFFSET = 200
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
@@ -86,39 +87,86 @@ export function variableOf(setting: string): string {
   return `HOLDFAST_${setting.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** Variables of the client commands and of the test suite. They share the prefix, but are not settings of a node. */
-const OTHER_VARIABLES = [
-  'HOLDFAST_TIER',
-  'HOLDFAST_SCREENSHOTS',
-  'HOLDFAST_TEST_S3',
-  'HOLDFAST_SEED',
-  'HOLDFAST_FIRST_FAILURE',
-  'HOLDFAST_NO_SKIP',
+/** Holdfast's variables that are not settings of a node. docs/reference/environment.md describes them. */
+export const OTHER_VARIABLES: readonly string[] = [
+  // Clients and commands read these.
   'HOLDFAST_ENDPOINTS',
-  'HOLDFAST_PYTHON',
   'HOLDFAST_USER',
   'HOLDFAST_PASSWORD',
   'HOLDFAST_TOKEN',
   'HOLDFAST_BACKUP_KEY',
+  'HOLDFAST_CHECK_REPLAY',
+  // Holdfast sets these for the programs that it starts.
+  'HOLDFAST_APP',
+  'HOLDFAST_RELEASE',
+  'HOLDFAST_URL',
+  'HOLDFAST_DEV',
+  'HOLDFAST_DEV_PERMISSIONS',
+  'HOLDFAST_LOCK_TOKEN',
+  // The test suite reads these.
+  'HOLDFAST_TIER',
+  'HOLDFAST_SEED',
+  'HOLDFAST_NO_SKIP',
+  'HOLDFAST_FIRST_FAILURE',
+  'HOLDFAST_SCREENSHOTS',
+  'HOLDFAST_PYTHON',
+  'HOLDFAST_TEST_S3',
 ]
+/** A variable whose name has one of these parts was probably meant to secure the node. */
+const SECURITY_WORDS = /CERT|CRT|TLS|SSL|SECUR/
+const SECURITY_VARIABLES = [variableOf('certs'), variableOf('insecure')]
+const TYPOS_MAX = 2
 /** Kubernetes sets these variables in every container if there is a service named holdfast. */
 const SERVICE_VARIABLE =
   /^HOLDFAST(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP)(_[A-Z]+)?)?)$/
 
+type Environment = Readonly<Record<string, string | undefined>>
+
 /**
- * Merges the settings of a node: flags override the environment, which overrides the file. An unknown name or invalid
- * value is an error that says where it was found.
+ * Merges the settings of a node: flags override the environment, which overrides the file. An invalid value, or an unknown
+ * name in the file, is an error that says where it was found. An unknown variable is one only if it could leave the node open.
  */
 export async function readStartSettings(sources: {
   readonly file: string | null
-  readonly env: Readonly<Record<string, string | undefined>>
+  readonly env: Environment
   readonly flags: StartSettings
 }): Promise<StartSettings> {
-  return {
+  const merged = {
     ...(sources.file === null ? {} : await fromFile(sources.file)),
     ...fromEnvironment(sources.env),
     ...sources.flags,
   }
+  const requiresTls = merged.certs !== undefined && merged.insecure !== true
+  const suspect = unknownVariables(sources.env).find(resemblesSecuritySetting)
+  if (requiresTls || suspect === undefined) return merged
+  const problem = `${suspect} is unknown but looks like a TLS setting, and this node would not require TLS`
+  throw configError(ENVIRONMENT, `${problem}; use ${SECURITY_VARIABLES.join(' or ')}, or unset it`)
+}
+
+/** Lists the variables that have Holdfast's prefix, but that no part of Holdfast uses. */
+export function unknownVariables(env: Environment): string[] {
+  const known = [...settingNames.map(variableOf), ...OTHER_VARIABLES]
+  return Object.keys(env).filter(
+    (name) =>
+      name.startsWith('HOLDFAST_') && env[name] !== undefined && !known.includes(name) && !SERVICE_VARIABLE.test(name),
+  )
+}
+
+function resemblesSecuritySetting(variable: string): boolean {
+  const name = variable.toUpperCase()
+  return SECURITY_WORDS.test(name) || SECURITY_VARIABLES.some((known) => isWithinEdits(name, known, TYPOS_MAX))
+}
+
+/** Whether at most `edits` insertions, deletions and replacements of a letter turn one text into the other. */
+function isWithinEdits(a: string, b: string, edits: number): boolean {
+  if (a === b) return true
+  if (a[0] === b[0]) return isWithinEdits(a.slice(1), b.slice(1), edits)
+  if (edits === 0) return false
+  return (
+    isWithinEdits(a.slice(1), b, edits - 1) ||
+    isWithinEdits(a, b.slice(1), edits - 1) ||
+    isWithinEdits(a.slice(1), b.slice(1), edits - 1)
+  )
 }
 
 async function fromFile(path: string): Promise<StartSettings> {
@@ -133,14 +181,9 @@ async function fromFile(path: string): Promise<StartSettings> {
   return check(parsed ?? {}, path)
 }
 
-function fromEnvironment(env: Readonly<Record<string, string | undefined>>): StartSettings {
-  const settings: Record<string, string> = {}
-  for (const [variable, value] of Object.entries(env)) {
-    if (!variable.startsWith('HOLDFAST_') || value === undefined) continue
-    if (OTHER_VARIABLES.includes(variable) || SERVICE_VARIABLE.test(variable)) continue
-    settings[variable.slice('HOLDFAST_'.length).toLowerCase().replaceAll('_', '-')] = value
-  }
-  return check(settings, 'the environment (HOLDFAST_…)')
+function fromEnvironment(env: Environment): StartSettings {
+  const given = settingNames.map((name) => [name, env[variableOf(name)]]).filter(([, value]) => value !== undefined)
+  return check(Object.fromEntries(given), ENVIRONMENT)
 }
 
 function check(value: unknown, source: string): StartSettings {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { readStartSettings } from '../../cli/node/start-config.js'
+import { OTHER_VARIABLES, readStartSettings, unknownVariables } from '../../cli/node/start-config.js'
 
 let folder = ''
 beforeEach(() => {
@@ -57,9 +57,25 @@ describe('settings of start', () => {
     await expect(read()).rejects.toThrow(/holdfast\.yaml: unknown setting lisen: expected data-dir, listen/)
   })
 
-  it('an unknown HOLDFAST_ environment variable is rejected', async () => {
-    const read = () => readStartSettings({ file: null, env: { HOLDFAST_LISEN: 'x' }, flags: {} })
-    await expect(read()).rejects.toThrow(/environment.*unknown setting lisen/)
+  it('an unknown HOLDFAST_ environment variable is reported, and has no effect', async () => {
+    const env = { HOLDFAST_LISEN: 'x', HOLDFAST_LISTEN: 'a:1', OTHER: 'x' }
+    expect(await readStartSettings({ file: null, env, flags: {} })).toEqual({ listen: 'a:1' })
+    expect(unknownVariables(env)).toEqual(['HOLDFAST_LISEN'])
+  })
+
+  it.each(['CERT', 'CERTS_DIR', 'CETRS', 'CRETS', 'CERS', 'certs', 'TLS', 'SSL_KEY', 'SECURE', 'INSECRUE'])(
+    'HOLDFAST_%s is rejected unless the node requires TLS anyway',
+    async (name) => {
+      const read = (flags: object) => readStartSettings({ file: null, env: { [`HOLDFAST_${name}`]: 'x' }, flags })
+      await expect(read({})).rejects.toThrow(`HOLDFAST_${name} is unknown but looks like a TLS setting`)
+      await expect(read({ certs: 'a', insecure: true })).rejects.toThrow('would not require TLS')
+      expect(await read({ certs: 'a' })).toEqual({ certs: 'a' })
+    },
+  )
+
+  it.each(OTHER_VARIABLES)('%s is known, and is no setting of a node', async (name) => {
+    expect(await readStartSettings({ file: null, env: { [name]: 'x' }, flags: {} })).toEqual({})
+    expect(unknownVariables({ [name]: 'x' })).toEqual([])
   })
 
   it('HOLDFAST_ variables that belong to other commands or to Kubernetes are ignored', async () => {
@@ -72,6 +88,7 @@ describe('settings of start', () => {
       HOLDFAST_PORT_7400_TCP_ADDR: '10.0.0.1',
     }
     expect(await readStartSettings({ file: null, env, flags: {} })).toEqual({})
+    expect(unknownVariables(env)).toEqual([])
   })
 
   it.each([

@@ -225,11 +225,19 @@ describe('start fails with an error that names the cause', () => {
     expect(node.err).toContain('configuration in holdfast.yaml')
   })
 
-  it('an unknown setting in the environment', async () => {
-    const node = new CliProcess(['start', '--data-dir', data()], { env: { ...process.env, HOLDFAST_LISEN: 'x' } })
+  it('a misspelt TLS setting in the environment', async () => {
+    const node = new CliProcess(['start', '--data-dir', data()], { env: { ...process.env, HOLDFAST_CERT: 'x' } })
     expect((await node.ended).code).toBe(2)
-    expect(node.err).toContain('unknown setting lisen')
+    expect(node.err).toContain('HOLDFAST_CERT is unknown')
   })
+})
+
+it("a node starts beside Holdfast's other variables, and warns of an unknown one", async () => {
+  const env = { ...process.env, HOLDFAST_URL: 'http://127.0.0.1:7800', HOLDFAST_LISEN: 'x' }
+  const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { env })
+  running.push(node)
+  await ready(node)
+  expect((node.out + node.err).match(/variable HOLDFAST_\w+/g)).toEqual(['variable HOLDFAST_LISEN'])
 })
 
 describe("a result that can't be printed", () => {
