@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
 import type { Run, RunDescription, StartOptions } from '../../src/app/index.js'
-import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
+import { RunOutcomeError } from '../../src/app/model/workflow/errors/run-outcome-error.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { type AppCommandOptions, appOption, parseValue, resultTimeout, withAppOf } from '../admin/apps.js'
@@ -91,8 +91,8 @@ function signalOf({ signal: name, signalValue, idempotencyKey }: StartFlags): St
 
 /** Adds the stack trace of the failed step to a run's error, if the user may read the run's steps. */
 async function throwWithStack(run: { describe(): Promise<RunDescription> }, error: unknown): Promise<never> {
-  if (!(error instanceof RejectedError) || error.code !== 'FAILED') throw error
+  if (!(error instanceof RunOutcomeError) || error.code !== 'FAILED') throw error
   const description = await run.describe().catch(() => null)
   const failure = description?.steps.find(({ name }) => name === description.error?.step)?.failure
-  throw failure ? new RejectedError(error.code, { ...description?.error, ...failure }) : error
+  throw failure ? new RunOutcomeError(error.code, { ...description?.error, ...failure }) : error
 }

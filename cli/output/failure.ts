@@ -1,6 +1,7 @@
 import { RejectedError } from '../../src/app/model/entity/calls/outcome.js'
 import type { StepError } from '../../src/app/model/workflow/api/types.js'
 import { failureLines } from '../../src/app/model/workflow/errors/failure.js'
+import { RunOutcomeError } from '../../src/app/model/workflow/errors/run-outcome-error.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { EXIT_NOT_FOUND, EXIT_UNAVAILABLE, EXIT_USAGE } from './exit-codes.js'
@@ -9,7 +10,7 @@ import type { Terminal } from './terminal.js'
 
 /** Prints an error and returns its exit code. */
 export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
-  if (error instanceof RejectedError) return reportRejection(terminal, error, json)
+  if (error instanceof RejectedError || error instanceof RunOutcomeError) return reportRejection(terminal, error, json)
   if (error instanceof HoldfastError) {
     terminal.note(
       json ? `${JSON.stringify({ error: errorToJson(error) })}\n` : `error: ${error.message} (${error.code})\n`,
@@ -27,7 +28,7 @@ export function reportFailure(terminal: Terminal, error: unknown, json: boolean)
   return errorCatalogue.INTERNAL.exit
 }
 
-function reportRejection(terminal: Terminal, rejection: RejectedError, json: boolean): number {
+function reportRejection(terminal: Terminal, rejection: RejectedError | RunOutcomeError, json: boolean): number {
   const { code } = rejection
   const details = rejection.details === undefined ? undefined : valueToJson(rejection.details)
   const text = rejectionText(rejection, details)
@@ -35,7 +36,7 @@ function reportRejection(terminal: Terminal, rejection: RejectedError, json: boo
   return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.FAILED_PRECONDITION.exit
 }
 
-function rejectionText({ code, message }: RejectedError, details: unknown): string {
+function rejectionText({ code, message }: RejectedError | RunOutcomeError, details: unknown): string {
   if (code === 'FAILED' && isFailure(details) && typeof details.step === 'string')
     return failureLines(details, `FAILED: ${details.step && `${details.step}: `}`)
       .map(printable)

@@ -1,15 +1,17 @@
 import type { OutputEvent, Run } from '../../src/app/index.js'
+import { RunOutcomeError } from '../../src/app/model/workflow/errors/run-outcome-error.js'
 import { jsonOf } from '../../src/platform/console/commit-text.js'
 import { printable } from './printable.js'
 import { type Terminal, writeLine } from './terminal.js'
 
-/** The errors of `run.result()` after which the stream ends by itself. */
-const ENDINGS: readonly unknown[] = ['FAILED', 'CANCELLED', 'TERMINATED', 'SKIPPED']
-
 /** Prints a run's output, and then settles like `result`. It stops early if the run is stuck, or the wait times out. */
 export async function afterOutput(terminal: Terminal, run: Run, result: Promise<unknown>, asJson: boolean) {
   const controller = new AbortController()
-  result.catch((error: { code?: unknown }) => ENDINGS.includes(error.code) || controller.abort())
+  result.catch((error) => {
+    // The output of a run that has ended stops by itself.
+    const hasEnded = error instanceof RunOutcomeError && error.code !== 'STUCK'
+    if (!hasEnded) controller.abort()
+  })
   await printOutput(terminal, run.output({ signal: controller.signal }), asJson)
   return result
 }

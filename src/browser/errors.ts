@@ -8,9 +8,11 @@ export class ClientError extends Error {
   override readonly name = 'ClientError'
   /** The app's own code if `isRejection` is set, and otherwise one of those in docs/reference/errors.md. */
   readonly code: string
-  /** Whether a command or view has thrown `RejectedError`, an entity or run is missing, or a run has ended without a result. */
+  /** Whether a command or view has thrown `RejectedError`, a run has refused the request, or an entity or run is missing. */
   readonly isRejection: boolean
-  /** The details of a rejection, or `{ issues }` for a value that has failed its schema. */
+  /** Whether a run has no result. The code is then `FAILED`, `CANCELLED`, `TERMINATED`, `SKIPPED`, or `STUCK`, which is not final. */
+  readonly isRunOutcome: boolean
+  /** The details of a rejection, `{ step, code }` for a failed run, or `{ issues }` for a value that has failed its schema. */
   readonly details: unknown
   /**
    * True if the code is `OUTCOME_UNKNOWN`, or the handler of an update has failed or was cut off. Otherwise the request has
@@ -18,10 +20,13 @@ export class ClientError extends Error {
    */
   readonly mayHaveBeenApplied: boolean
 
-  constructor(error: Pick<WireError, 'code' | 'message' | 'details' | 'isRejection' | 'mayHaveBeenApplied'>) {
+  constructor(
+    error: Pick<WireError, 'code' | 'message' | 'details' | 'isRejection' | 'isRunOutcome' | 'mayHaveBeenApplied'>,
+  ) {
     super(error.message)
     this.code = error.code
     this.isRejection = error.isRejection === true
+    this.isRunOutcome = error.isRunOutcome === true
     this.details = error.details
     this.mayHaveBeenApplied = this.isRejection ? error.mayHaveBeenApplied === true : error.code === 'OUTCOME_UNKNOWN'
   }

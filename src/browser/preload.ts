@@ -9,7 +9,6 @@ import { storeOf } from './view-store.js'
 /** Longer than a server's default timeout, whose error says more. */
 const TIMEOUT_MS = 15_000
 const RETRY_DELAYS_MS = [50, 250, 1_000]
-const REJECTED = 409
 
 /** The headers that describe the request for the page, or its connection, and not the visitor. */
 const NOT_FORWARDED =
@@ -105,6 +104,5 @@ async function get(url: URL, headers: [string, string][], signal: AbortSignal): 
   if (response.ok && json !== undefined) return json
   const error = json as WireError | undefined
   if (typeof error?.code !== 'string') throw unavailable(`answered with the status ${response.status} and no view`)
-  const isRejection = response.status === REJECTED || error.isRejection === true
-  throw new ClientError({ ...error, details: fromJson(error.details), isRejection })
+  throw new ClientError({ ...error, details: fromJson(error.details) })
 }

@@ -75,6 +75,8 @@ export interface WireError {
   readonly details?: unknown
   /** The app's own code has rejected the request. */
   readonly isRejection?: boolean
+  /** The run has ended without a result, or is stuck. */
+  readonly isRunOutcome?: boolean
   /** The entity has stored this error under the command's key, so it holds for all attempts. */
   readonly isOutcome?: boolean
   readonly isRetryable?: boolean

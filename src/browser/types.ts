@@ -262,7 +262,7 @@ export type RemoteOutputEvent = { readonly step: string; readonly position: stri
 export interface RemoteRunMethods<Value> {
   /**
    * Waits for the result, for as long as it takes.
-   * @throws ClientError with `isRejection` if the run has failed or was cancelled.
+   * @throws ClientError with `isRunOutcome` if the run has ended without a result, or is stuck.
    */
   result(options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>
   /** Yields each event of the output once, across reconnects, until the run has ended. */

@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest'
-import { NonRetryableError, RejectedError, SkipBranch } from '../../src/app/index.js'
+import { NonRetryableError, RejectedError, RunOutcomeError, SkipBranch } from '../../src/app/index.js'
 import { HoldfastError } from '../../src/client/index.js'
 
 const CLASSES = [
   { type: RejectedError, path: 'app/model/entity/calls/outcome' },
   { type: NonRetryableError, path: 'app/model/workflow/api/task' },
+  { type: RunOutcomeError, path: 'app/model/workflow/errors/run-outcome-error' },
   { type: SkipBranch, path: 'app/model/workflow/api/task' },
   { type: HoldfastError, path: 'common/base/errors' },
 ]

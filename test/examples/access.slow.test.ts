@@ -119,13 +119,13 @@ class Site {
       const isList = operation.includes('.list.')
       return isList && !answer.text.includes(JSON.stringify(id)) ? "is shown none of the victim's rows" : 'succeeds'
     }
-    const { code, message, isRejection } = answer.error
+    const { code, message, isRejection, isRunOutcome } = answer.error
     if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') return 'is denied'
     // A closed run looks like a missing one. That the victim can use it shows which it is.
     if (code === 'NOT_FOUND' && message.includes('is closed to')) return 'is denied'
     if (this.#example.refusals?.includes(code)) return 'is refused by the command'
     // The request has reached the app's code, which would have carried it out in another state.
-    if (isRejection && code !== 'NOT_FOUND') return 'succeeds'
+    if (isRunOutcome || (isRejection && code !== 'NOT_FOUND')) return 'succeeds'
     // Invalid input or missing data could hide a hole.
     return `proves nothing: ${code} ${message}` as const
   }

@@ -1,6 +1,6 @@
 /**
  * Turns errors into HTTP responses, and hides the messages that could reveal private data. A `RejectedError` is a
- * refusal by the app's own code, and a `HoldfastError` is any other failure.
+ * refusal by the app's own code, a `RunOutcomeError` says why a run has no result, and a `HoldfastError` is any other failure.
  */
 
 import { valueToJson } from '../../client/data/value-json.js'
@@ -10,6 +10,7 @@ import { ValidationError } from '../../common/base/schema.js'
 import { maskDetails, maskSecrets } from '../model/entity/calls/masking.js'
 import { messageOf, RejectedError } from '../model/entity/calls/outcome.js'
 import { ThrottledError } from '../model/entity/calls/visitor.js'
+import { RunOutcomeError } from '../model/workflow/errors/run-outcome-error.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -30,10 +31,24 @@ export async function notFound(): Promise<never> {
   )
 }
 
+/** An error that a client may be told about. */
+type KnownError = RejectedError | RunOutcomeError | HoldfastError
+
 export interface ErrorResponse {
   readonly status: number
-  readonly body: { code: string; message: string; mayHaveBeenApplied: boolean; details?: unknown; isRejection?: true }
+  /** Responses, event streams and sockets all send an error in this shape. */
+  readonly body: {
+    code: string
+    message: string
+    mayHaveBeenApplied: boolean
+    details?: unknown
+    isRejection?: true
+    isRunOutcome?: true
+  }
 }
+
+/** The errors whose code the author has chosen, or can expect. The code of any other could reveal a bug. */
+const EXPECTED_ERROR_NAMES = ['RejectedError', 'RunOutcomeError', 'NonRetryableError', 'TimeoutError']
 
 const statuses: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
@@ -52,12 +67,13 @@ const QUOTES_EXCEPTIONS: readonly ErrorCode[] = ['COMMAND_FAILED', 'SUSPENDED', 
 const QUOTES_KEYS: readonly ErrorCode[] = ['CONDITION_FAILED', 'CONFLICT', 'DATA_LOSS']
 
 /** Whether the message must be hidden from clients. */
-function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
+function hasPrivateMessage(error: KnownError): boolean {
   return error instanceof HoldfastError && (QUOTES_EXCEPTIONS.includes(error.code) || QUOTES_KEYS.includes(error.code))
 }
 
 /** Returns the error to tell a client about, and logs the original if the client does not get its message. */
-export function toKnownError(error: unknown, logError: (error: unknown) => void): RejectedError | HoldfastError {
+export function toKnownError(error: unknown, logError: (error: unknown) => void): KnownError {
+  if (error instanceof RunOutcomeError) return error
   // If the store denies a key, it is the server that lacks a permission, and not its client.
   const isKnown = error instanceof RejectedError || (error instanceof HoldfastError && !isKeyDenial(error))
   // The reason for a suspension was already logged by the entity's host.
@@ -66,18 +82,28 @@ export function toKnownError(error: unknown, logError: (error: unknown) => void)
 }
 
 /** Maps an error to its HTTP status and JSON body. */
-export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResponse {
+export function toErrorResponse(error: KnownError): ErrorResponse {
   const { code } = error
+  if (error instanceof RunOutcomeError) {
+    const details = publicFailureOf(error.details)
+    return { status: 409, body: { code, message: code, mayHaveBeenApplied: false, details, isRunOutcome: true } }
+  }
   const message = hasPrivateMessage(error) ? "see the server's log" : maskSecrets(error.message)
   if (error instanceof RejectedError) {
     const details = error.details === undefined ? undefined : valueToJson(maskDetails(error.details))
     const mayHaveBeenApplied = 'mayHaveBeenApplied' in error && error.mayHaveBeenApplied === true
-    const body = { code, message, mayHaveBeenApplied, details }
-    // A route that does not exist has the status 404 too, so the body tells a missing entity or run from that.
-    return code === 'NOT_FOUND' ? { status: 404, body: { ...body, isRejection: true } } : { status: 409, body }
+    const status = code === 'NOT_FOUND' ? 404 : 409
+    return { status, body: { code, message, mayHaveBeenApplied, details, isRejection: true } }
   }
   const details = error instanceof ValidationError ? { issues: error.issues } : undefined
   return { status: statusOf(error), body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied, details } }
+}
+
+/** Reduces the details of a failed run or update to its step and code, because a message could reveal private data. */
+export function publicFailureOf(details: unknown): { step: unknown; code?: unknown } | undefined {
+  const { step, name, code } = Object(details)
+  if (step === undefined) return undefined
+  return EXPECTED_ERROR_NAMES.includes(name) && code !== undefined ? { step, code: maskDetails(code) } : { step }
 }
 
 function statusOf(error: HoldfastError): number {

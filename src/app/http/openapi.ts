@@ -26,7 +26,14 @@ const PARAMETERS = {
 const ERROR = {
   type: 'object',
   required: ['code', 'message', 'mayHaveBeenApplied'],
-  properties: { code: STRING, message: STRING, mayHaveBeenApplied: BOOLEAN, isRejection: BOOLEAN, details: {} },
+  properties: {
+    code: STRING,
+    message: STRING,
+    mayHaveBeenApplied: BOOLEAN,
+    isRejection: BOOLEAN,
+    isRunOutcome: BOOLEAN,
+    details: {},
+  },
 }
 
 /** The named schemas of a document. */

@@ -17,6 +17,7 @@ import type { PublishedReply } from '../model/workflow/views/function-views.js'
 import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
+import { publicFailureOf } from './errors.js'
 import type { ExposeWorkflowOptions } from './expose-options.js'
 import { type ClientValue, hasKeptAll, validateClientValue } from './inputs.js'
 import { authorizedRun, type OperationContext } from './operations.js'
@@ -145,12 +146,9 @@ export async function* followPublished(
   if (!signal.aborted) throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
 }
 
-/** Describes how a run has failed. It omits the message, which could reveal private data, and the code of a bug. */
-export function publicRunError(error: RejectedError): RejectedError {
-  const { step, name, code } = Object(error.details)
-  if (step === undefined) return new RejectedError(error.code)
-  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
-  return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
+/** Strips a run's rejection of its message, which could reveal private data, and of the code of a bug. */
+export function publicRejection(error: RejectedError): RejectedError {
+  return new RejectedError(error.code, publicFailureOf(error.details))
 }
 
 /** A busy host sheds a visitor's start like its commands. But the CPU quotas are only for commands and views. */
@@ -169,7 +167,7 @@ function callLabelsHook(access: Access, start: Action, hook: NonNullable<Exposed
 
 function throwPublicUpdateError(error: unknown): never {
   if (!(error instanceof RejectedError && UNFINISHED_HANDLER_CODES.includes(error.code))) throw error
-  throw Object.assign(publicRunError(error), { mayHaveBeenApplied: true })
+  throw Object.assign(publicRejection(error), { mayHaveBeenApplied: true })
 }
 
 function splitStartBody(body: unknown, signalName: string | undefined): { given: unknown; message?: Message } {

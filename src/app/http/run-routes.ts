@@ -14,6 +14,7 @@ import { parseLabels } from '../model/workflow/api/labels.js'
 import type { Run, RunSummary } from '../model/workflow/api/run-types.js'
 import type { RunStatus } from '../model/workflow/api/types.js'
 import type { WorkflowDefinition } from '../model/workflow/definitions/definition.js'
+import { RunOutcomeError } from '../model/workflow/errors/run-outcome-error.js'
 import { journalToJson } from '../model/workflow/rows/journal-file.js'
 import { toErrorResponse } from './errors.js'
 import type { Exposure } from './expose.js'
@@ -23,7 +24,7 @@ import { servePublished } from './published-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
 import { operationsOf, RUN_PERMISSIONS, type RunOperation } from './rules.js'
-import { type ExposedWorkflow, prepareStart, publicRunError, queueUpdate, sendSignal } from './run-operations.js'
+import { type ExposedWorkflow, prepareStart, publicRejection, queueUpdate, sendSignal } from './run-operations.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
@@ -281,10 +282,11 @@ async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: 
   // The caller may have lost its access while it was waiting.
   await access.renew({ operation: 'result', id }, 'view')
   if (outcome.status === 'fulfilled') return exchange.sendJson(200, valueToJson(outcome.value ?? null))
-  const error = outcome.reason as HoldfastError | RejectedError
+  const error = outcome.reason as HoldfastError | RejectedError | RunOutcomeError
   if (exchange.signal.aborted || error.code === 'DEADLINE_EXCEEDED') return exchange.sendJson(202, { id })
-  if (!(error instanceof RejectedError) || error.code === 'NOT_FOUND') throw error
-  const { body } = toErrorResponse(publicRunError(error))
+  const isAboutRun = error instanceof RunOutcomeError || (error instanceof RejectedError && error.code !== 'NOT_FOUND')
+  if (!isAboutRun) throw error
+  const { body } = toErrorResponse(error instanceof RejectedError ? publicRejection(error) : error)
   return exchange.sendJson(409, { ...body, mayHaveBeenApplied: exchange.request.method !== 'GET' })
 }
 

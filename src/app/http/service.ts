@@ -331,6 +331,8 @@ export class HttpService {
     const problem = toErrorResponse(toKnownError(error, this.shared.logError))
     // A request with a key or a run's id may be a retry, and a refusal does not look up the earlier attempts.
     if (isShed(error) && mayBeRetry(exchange.request)) problem.body.mayHaveBeenApplied = true
+    // The app's own route may have started the run whose outcome it has thrown.
+    if (problem.body.isRunOutcome && exchange.request.method !== 'GET') problem.body.mayHaveBeenApplied = true
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)

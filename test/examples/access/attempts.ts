@@ -91,8 +91,7 @@ async function sendHttp({ method, path, description }: Route, target: Target, ac
     body: method === 'GET' ? null : (input ?? null),
     signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
   })
-  if (!response.ok)
-    return { error: { ...((await response.json()) as WireError), isRejection: response.status === 409 } }
+  if (!response.ok) return { error: (await response.json()) as WireError }
   let text = ''
   for await (const chunk of response.body ?? []) {
     text += Buffer.from(chunk).toString()

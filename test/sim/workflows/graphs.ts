@@ -5,13 +5,14 @@ import {
   type HistoryEvent,
   NonRetryableError,
   type Ref,
-  RejectedError,
+  type RejectedError,
   type Run,
   type RunDescription,
   SkipBranch,
   type TaskContext,
   task,
 } from '../../../src/app/index.js'
+import { RunOutcomeError } from '../../../src/app/model/workflow/errors/run-outcome-error.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
@@ -102,7 +103,7 @@ export class GraphWorkload {
     for await (const { id } of app.listRuns({ workflow: 'graph' })) {
       const run = app.getRun('graph', id)
       const [description, history] = await Promise.all([run.describe(), run.history()])
-      const result = await run.result().catch((error) => (error instanceof RejectedError ? SKIPPED : String(error)))
+      const result = await run.result().catch((error) => (error instanceof RunOutcomeError ? SKIPPED : String(error)))
       found.push(id, ...history.map(({ value }) => value))
       for (const { type } of history) world.count(type)
       world.report([...this.#compare(description, history, result)].map((problem) => `in the run ${id}, ${problem}`))

@@ -3,6 +3,7 @@
  *
  * The changes of one socket run in order.
  */
+
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
@@ -11,6 +12,7 @@ import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/e
 import { sizeOf } from '../../model/entity/patch/json-size.js'
 import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { WorkflowDefinition } from '../../model/workflow/definitions/definition.js'
+import type { RunOutcomeError } from '../../model/workflow/errors/run-outcome-error.js'
 import type { Action } from '../access.js'
 import type { Exposure } from '../expose.js'
 import { authorizedRun, openOutput, publicFieldsOf } from '../operations.js'
@@ -20,7 +22,7 @@ import {
   type ExposedWorkflow,
   followPublished,
   prepareStart,
-  publicRunError,
+  publicRejection,
   queueUpdate,
   sendSignal,
 } from '../run-operations.js'
@@ -162,8 +164,8 @@ async function serveResult(request: SocketRequest): Promise<unknown> {
     const [outcome] = await Promise.allSettled([authorizedRun(request, type, id).result({ timeout: RESULT_WAIT_MS })])
     await access.renew(action)
     if (outcome.status === 'fulfilled') return outcome.value
-    const error = outcome.reason as HoldfastError | RejectedError
-    if (error instanceof RejectedError) throw error.code === 'NOT_FOUND' ? error : publicRunError(error)
+    const error = outcome.reason as HoldfastError | RejectedError | RunOutcomeError
+    if (error instanceof RejectedError) throw error.code === 'NOT_FOUND' ? error : publicRejection(error)
     if (error.code !== 'DEADLINE_EXCEEDED') throw error
   }
   return undefined

@@ -334,7 +334,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     const attributes = { 'network.protocol.name': 'websocket', 'rpc.method': method }
     const span = tracer.startSpan(method, { kind: 'SERVER', parent: undefined, attributes })
     const error = await span.run(answer)
-    span.end({}, error?.isRejection ? undefined : error?.code)
+    span.end({}, error?.isRejection || error?.isRunOutcome ? undefined : error?.code)
     return error
   }
 

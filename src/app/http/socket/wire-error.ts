@@ -1,6 +1,5 @@
 import type { WireError } from '../../../browser/protocol.js'
-import { errorCatalogue } from '../../../common/base/errors.js'
-import { RejectedError } from '../../model/entity/calls/outcome.js'
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { isShed, toErrorResponse, toKnownError } from '../errors.js'
 import type { ServiceState } from '../exchange.js'
 
@@ -8,7 +7,7 @@ import type { ServiceState } from '../exchange.js'
 export function toWireError(shared: ServiceState, thrown: unknown, op?: string): WireError {
   const error = toKnownError(thrown, shared.logError)
   const { body } = toErrorResponse(error)
-  if (error instanceof RejectedError) return { ...body, isRejection: true }
+  if (!(error instanceof HoldfastError)) return body
   return { ...body, isRetryable: isRetryable(error.code, op), ...(isShed(error) && { isShed: true }) }
 }
 

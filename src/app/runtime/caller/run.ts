@@ -31,6 +31,7 @@ import { isExpectedRun } from '../../model/workflow/commands/owner.js'
 import { runCommands } from '../../model/workflow/commands/protocol.js'
 import { isStalePlan } from '../../model/workflow/commands/restart.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
+import { throwAsRunOutcome } from '../../model/workflow/errors/run-outcome-error.js'
 import { checkGraph } from '../../model/workflow/graphs/graph.js'
 import { runReplaced } from '../../model/workflow/reducers/context.js'
 import { hasResult, isFinished, type RunState } from '../../model/workflow/state/run.js'
@@ -139,8 +140,12 @@ export class RunHandle implements Run {
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const waitMs = resultTimeoutMs(this.#context, options)
-    const result = await onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
-    return completeResult(this.#context, this.#address, result)
+    try {
+      const result = await onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
+      return await completeResult(this.#context, this.#address, result)
+    } catch (error) {
+      throwAsRunOutcome(error)
+    }
   }
 
   async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {

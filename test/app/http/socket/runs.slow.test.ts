@@ -26,7 +26,7 @@ describe('a run over a socket', () => {
   it('fails without revealing its exception', () =>
     withSockets({}, async (world) => {
       const error = await (await world.connect().start('count', -1)).result().catch((thrown) => thrown)
-      expect(error).toMatchObject({ isRejection: true, details: { step: 'count' } })
+      expect(error).toMatchObject({ isRejection: false, isRunOutcome: true, details: { step: 'count' } })
       expect(world.socket.down.frames.join()).not.toContain('secret')
     }))
 
@@ -45,7 +45,7 @@ describe('a run over a socket', () => {
     withSockets({}, async (world) => {
       const run = await world.connect().start('votes')
       await run.cancel()
-      await expect(run.result()).rejects.toMatchObject({ code: 'CANCELLED', isRejection: true })
+      await expect(run.result()).rejects.toMatchObject({ code: 'CANCELLED', isRejection: false, isRunOutcome: true })
     }))
 
   it('is no longer awaited once the signal aborts', () =>

@@ -24,13 +24,18 @@ export class RejectedError extends Error {
   readonly details: unknown
 
   constructor(code: string, details?: unknown) {
-    const text = typeof details === 'string' ? details : (details as { message?: unknown } | null)?.message
-    super(typeof text === 'string' ? `${code}: ${text}` : code)
+    super(describeRejection(code, details))
     this.code = code
     this.details = details
   }
 }
 brandClass(RejectedError, 'RejectedError')
+
+/** Builds an error's message from its code and details. */
+export function describeRejection(code: string, details: unknown): string {
+  const text = typeof details === 'string' ? details : (details as { message?: unknown } | null)?.message
+  return typeof text === 'string' ? `${code}: ${text}` : code
+}
 
 /**
  * The rejection of a request to an entity that does not exist. It does not end a watch. A rejection that the view

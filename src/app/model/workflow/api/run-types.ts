@@ -53,7 +53,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
    * `timeout` is at most `'24d'`, or `Infinity`, and defaults to the app's timeout.
    *
-   * @throws RejectedError `STUCK` if a task of the run or of a descendant is stuck (call again after repairing
+   * @throws RunOutcomeError `STUCK` if a task of the run or of a descendant is stuck (call again after repairing
    * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
    * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout, with the last error if the function or a step keeps failing.
    * The run continues.
@@ -431,7 +431,7 @@ export interface WorkflowClient {
    * ```ts
    * const price = await app.invoke(quote, ['pen', 'paper'], { timeout: '1m' })
    * ```
-   * @throws RejectedError `FAILED` with a `StepError` as its `details`, or any error of `start` and `Run.result`.
+   * @throws RunOutcomeError `FAILED` with a `StepError` as its `details`, or any error of `start` and `Run.result`.
    */
   invoke<Input, Result>(
     workflow: Workflow<Input, Result>,

@@ -245,7 +245,7 @@ export interface StuckCause {
   readonly error?: string
 }
 
-/** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
+/** Why a step failed permanently: the value of `w.catch`, and the `details` of an error with the code `FAILED`. */
 export interface StepError extends Omit<TaskFailure, 'stack'> {
   /** The name of the step. It is empty if the run as a whole has failed, for example by timing out. */
   readonly step: string

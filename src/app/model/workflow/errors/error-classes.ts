@@ -6,15 +6,17 @@
  * installs `Error[Symbol.hasInstance]`, which every subclass inherits. For `error instanceof PaymentError`, that hook
  * compares the names of `PaymentError` and its superclasses with the end of the stored list.
  */
+
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../api/task.js'
+import { RunOutcomeError } from './run-outcome-error.js'
 
 /** The classes that every process has. */
 const KNOWN_CLASSES = new Map<string, { readonly prototype: object }>(
   Object.entries({
     ...{ AggregateError, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError },
-    ...{ HoldfastError, NonRetryableError, RejectedError, RetryAfter, SkipBranch },
+    ...{ HoldfastError, NonRetryableError, RejectedError, RetryAfter, RunOutcomeError, SkipBranch },
   }),
 )
 /** The property in which a rebuilt error has the names of its classes. All copies of the SDK share it. */
