@@ -102,13 +102,14 @@ async function readChanges(deployment: DeployContext, { types }: Manifest): Prom
 
 async function readChange(
   deployment: DeployContext,
-  next: ManifestType,
+  declared: ManifestType,
   running: ManifestType | undefined,
 ): Promise<TypeChange | null> {
   const { db, app } = deployment
-  const entry = await db.getEntry<EntityTypeRow>(keys.entityTypes(app, next.type))
+  const entry = await db.getEntry<EntityTypeRow>(keys.entityTypes(app, declared.type))
   if (entry === undefined) return null
   const row = entry.value
+  const next = { ...declared, shards: row.shards }
   const previous = running ?? row
   // The user's own migration must work as it will in production.
   if (next.migrations?.some((version) => version >= row.schemaVersion)) return null

@@ -1,3 +1,4 @@
+import { partitionBounds } from '../../app/model/consumer/consumer.js'
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
@@ -34,6 +35,7 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const highest = running !== undefined && seenVersion === activatedVersion ? running.schemaVersion : seenVersion
     return (
       layoutProblem(next, known[0] ?? next) ??
+      partitionProblem(next, manifest, registered) ??
       versionProblem(next, known, highest, options) ??
       removalProblem(next, running, options) ??
       []
@@ -68,9 +70,19 @@ function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null
   const describe = ({ category, source }: EntityTypeRow) => (source ? `${category} of ${source}` : category)
   if (describe(stored) !== describe(next))
     return `${next.type} is stored as ${describe(stored)}, not as ${describe(next)}; give it another name`
-  if (stored.shards === next.shards) return null
+  if (next.hasDefaultShards || stored.shards === next.shards) return null
   const option = next.category === 'consumer' ? 'partitions' : 'shards'
   return `${next.type} is stored in ${stored.shards} ${option}, not ${next.shards}; set ${option}: ${stored.shards}`
+}
+
+/** A consumer's definition cannot check its partitions if only the store knows the shards of its source. */
+function partitionProblem(next: ManifestType, { types }: Manifest, registered: Baseline['registered']): string | null {
+  if (next.source === undefined || next.hasDefaultShards) return null
+  const source = registered.get(next.source) ?? types.find(({ type }) => type === next.source)
+  if (source === undefined) return null
+  const { min, max } = partitionBounds(source)
+  if (next.shards >= min && next.shards <= max) return null
+  return `${next.type} has ${next.shards} partitions, but the shards of ${next.source} allow ${min} to ${max}; change partitions`
 }
 
 function removalProblem(next: ManifestType, running: ManifestType | undefined, options: DeployOptions): string | null {

@@ -15,6 +15,8 @@ import { COPY_VERSION } from '../../common/base/brand.js'
 /** An entity type, workflow or consumer of a release. */
 export interface ManifestType extends EntityTypeRow {
   readonly type: string
+  /** If set, `shards` is only the default for a type that is not stored yet. The type's registration has the real number. */
+  readonly hasDefaultShards?: true
   /** The age at which commits or finished runs are deleted, or null if they never are. */
   readonly retentionMs: number | null
   /** The idle time after which an entity is deleted, or null if it never is. */
@@ -74,6 +76,7 @@ function describeType(definition: EntityDefinition): ManifestType {
   return {
     ...entityTypeRow(definition),
     type: definition.type,
+    ...(definition.hasDefaultShards && { hasDefaultShards: true }),
     retentionMs: Number.isFinite(retentionMs) ? retentionMs : null,
     expireAfterMs: Number.isFinite(definition.expireAfterMs) ? definition.expireAfterMs : null,
   }

@@ -63,7 +63,10 @@ export class DueReader {
   /** Considers only the types in the manifest, because no host could do the work of a dropped one. */
   async nextDue(manifest: Manifest, { entityTypes, indexes }: Registry, generation: number): Promise<Due> {
     let due = NOTHING_DUE
-    for (const type of manifest.types.filter((each) => entityTypes.has(each.type))) {
+    for (const declared of manifest.types) {
+      const stored = entityTypes.get(declared.type)
+      if (stored === undefined) continue
+      const type = { ...declared, shards: stored.shards }
       if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
       const catalog = indexes.get(type.type)
       if (catalog !== undefined) due = earliest(due, await this.#readIndexes(type, catalog))

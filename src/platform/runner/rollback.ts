@@ -1,3 +1,5 @@
+import { type EntityTypeRow, keys } from '../../app/model/entity/rows.js'
+import { isEntityTypeRow, readChecked } from '../../app/runtime/base/row-shapes.js'
 import { readShardRecords } from '../../app/runtime/storage/inspect/lists.js'
 import { outdatedReleaseProblem } from '../deploy/library-version.js'
 import type { Manifest } from '../deploy/manifest.js'
@@ -39,13 +41,14 @@ async function findObstacle({ db, app }: AppStore, failed: FailedRollout, fallba
   const hasLostHost = plan.lostAt !== null && failure.at - plan.lostAt < LOST_HOST_MS
   const running = plan.hosts.filter(({ tasks }) => tasks === null).map(({ release }) => manifests.get(release))
   const activated = new Map(spec.schemaVersions)
-  for (const { type, shards, schemaVersion } of manifest.types) {
+  for (const { type, schemaVersion } of manifest.types) {
     const highest = activated.get(type) ?? 0
     if (highest <= schemaVersion) continue
     const mayBeNewer = (other: Manifest | undefined) =>
       other?.types.some((each) => each.type === type && each.schemaVersion > schemaVersion) ?? true
     const mayStillWrite = hasLostHost || running.some(mayBeNewer)
-    const records = await readShardRecords(db, { app, type, shards })
+    const stored = await readChecked<EntityTypeRow>(db, keys.entityTypes(app, type), isEntityTypeRow)
+    const records = stored === undefined ? [] : await readShardRecords(db, { app, type, shards: stored.value.shards })
     if (mayStillWrite || records.some((record) => (record?.schemaVersion ?? 0) > schemaVersion))
       return `version ${highest} of ${type} may have written data, which release ${fallback} cannot read`
   }

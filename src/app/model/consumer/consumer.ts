@@ -24,8 +24,6 @@ export interface ConsumerDefinition extends EntityDefinition {
   readonly source: EntityDefinition
   readonly from: NonNullable<ConsumerOptions<unknown>['from']>
   readonly withState: boolean
-  /** Whether the option `partitions` was left out. */
-  readonly isPartitionedByDefault: boolean
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
   readonly timeoutMs: number
@@ -96,19 +94,14 @@ export function consumer<E>(
   const { from = 'earliest', maxAttempts = 3, timeout = '1m', retentionHold = '7d' } = options
   const { withState = from === 'state' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
-  const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
-  const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
-  const { partitions = Math.max(partitionsMin, Math.min(PARTITIONS_DEFAULT, partitionsMax)) } = options
+  const { partitions = defaultPartitions(source) } = options
   if (source.category !== 'entity')
     throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
   if (!['earliest', 'now', 'state'].includes(from)) throw invalidArgument('from', from, "'earliest', 'now' or 'state'")
   if (from === 'state' && !withState) throw invalidArgument('withState', withState, "true, given from: 'state'")
-  if (partitions < partitionsMin || partitions > partitionsMax)
-    throw invalidArgument(
-      'partitions',
-      partitions,
-      `${partitionsMin} to ${partitionsMax}, given the number of shards of ${source.type}`,
-    )
+  // If the source leaves its shards open, only the store knows their number. A host checks again with that.
+  if (!source.hasDefaultShards) expectPartitions(partitions, source)
+  else if (partitions > PARTITIONS_MAX) throw invalidArgument('partitions', partitions, `at most ${PARTITIONS_MAX}`)
   if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
     ...partitionDefinition(name, partitions),
@@ -116,7 +109,7 @@ export function consumer<E>(
     source,
     from,
     withState,
-    isPartitionedByDefault: options.partitions === undefined,
+    hasDefaultShards: options.partitions === undefined,
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
     maxAttempts,
     timeoutMs: timeoutMs('timeout', timeout),
@@ -124,6 +117,26 @@ export function consumer<E>(
     handler: handler as Handler,
   }
   return definition
+}
+
+type Source = Pick<EntityDefinition, 'type' | 'shards'>
+
+/** Returns how many partitions a consumer of this source can have. */
+export function partitionBounds({ shards }: Pick<Source, 'shards'>): { min: number; max: number } {
+  return { min: Math.ceil(shards / SHARDS_PER_PARTITION_MAX), max: Math.min(PARTITIONS_MAX, shards) }
+}
+
+/** Returns the number of partitions of a new consumer that does not choose one. */
+export function defaultPartitions(source: Source): number {
+  const { min, max } = partitionBounds(source)
+  return Math.max(min, Math.min(PARTITIONS_DEFAULT, max))
+}
+
+/** @throws HoldfastError `INVALID_ARGUMENT` unless the source's shards can be divided among this many partitions. */
+export function expectPartitions(partitions: number, source: Source): void {
+  const { min, max } = partitionBounds(source)
+  if (partitions >= min && partitions <= max) return
+  throw invalidArgument('partitions', partitions, `${min} to ${max}, given the number of shards of ${source.type}`)
 }
 
 export function isConsumer(definition: EntityDefinition): definition is ConsumerDefinition {

@@ -28,7 +28,7 @@ export interface ConsumerOptions<E, S = unknown> {
    * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
    * when the consumer is first hosted. Each has its own rows, so this option is required if the handler calls `ctx.get`.
    * For a total over all entities, set it to 1.
-   * @defaultValue 4, or the nearest number that the source's shards allow
+   * @defaultValue the stored number. A new consumer gets 4, or the nearest number that the source's shards allow
    */
   readonly partitions?: number
   /** How commits are grouped into batches. */

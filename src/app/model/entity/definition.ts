@@ -65,6 +65,8 @@ export interface EntityDefinition {
   /** The `version` option of a workflow. A host can list several versions of one workflow. */
   readonly workflowVersion?: number
   readonly shards: number
+  /** Whether the code leaves `shards` open. A host then replaces the default with the stored number, if there is one. */
+  readonly hasDefaultShards: boolean
   readonly retentionMs: number
   /** Infinity if idle entities never expire. */
   readonly expireAfterMs: number
@@ -238,6 +240,7 @@ export function entity<
     type,
     schemaVersion,
     shards,
+    hasDefaultShards: model.shards === undefined,
     retentionMs: retentionMs('retention', retention),
     expireAfterMs:
       model.expireAfter === undefined

@@ -212,7 +212,7 @@ export interface EntityModel<S, E> {
    * The number of shards, from 1 to 65,536. It cannot be changed once the type has been hosted. A shard lives on one
    * host and in one range, and its entities share write batches.
    *
-   * @defaultValue 64
+   * @defaultValue the stored number, or 64 for a new type
    */
   readonly shards?: number
 }

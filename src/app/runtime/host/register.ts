@@ -8,7 +8,12 @@
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'
-import { isConsumer } from '../../model/consumer/consumer.js'
+import {
+  type ConsumerDefinition,
+  defaultPartitions,
+  expectPartitions,
+  isConsumer,
+} from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
@@ -25,28 +30,33 @@ import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
 import { expectMigratedFields, type MigrationCheckPorts } from './migration-check.js'
 import { ensureSalt, withSalt } from './salt.js'
 
+type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts
+
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
  * `retentionHold`, or one of its migrations or state fields is new.
  *
- * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, and the backfills.
+ * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, the backfills, and
+ * the number of shards if the code leaves it open.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
  * if its entities lack a state field that was added without a new version and a migration, or if it is a workflow that
  * the previous release of Holdfast has never hosted (decision 0117).
  */
 export async function registerEntityType(
-  ports: Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts,
+  ports: RegistrationPorts,
   app: string,
-  definition: EntityDefinition,
+  declared: EntityDefinition,
 ): Promise<EntityDefinition> {
-  const { category, type, shards, schemaVersion } = definition
+  const { category, type, schemaVersion } = declared
   const key = keys.entityTypes(app, type)
-  const current = entityTypeRow(definition)
   const [entry, salt] = await Promise.all([
     ports.db.getEntry<EntityTypeRow>(key),
     category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
   ])
+  const definition = await withStoredShards(ports, app, declared, entry?.value)
+  const { shards } = definition
+  const current = entityTypeRow(definition)
   // A deleted consumer may have had this name. Its remaining rows must not be inherited by the new type.
   if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
   // An unregistered type counts as version 0, so it passes the comparisons below, and its row is written.
@@ -95,8 +105,6 @@ export async function registerEntityType(
     ports.logger.log('warn', `${problem}; let it accept any id, and reject wrong ones in a command`)
   }
   if (isConsumer(definition) && entry !== undefined) await expectSameOrigin(ports.db, app, definition)
-  // A consumer's source is the entity type whose events it reads. It is registered even if no host runs it yet.
-  const source = isConsumer(definition) && { source: await registerEntityType(ports, app, definition.source) }
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
   const replacesRow =
@@ -106,7 +114,6 @@ export async function registerEntityType(
     stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
   let hosted = requireLiveMigrations(definition, liveMigrations)
-  if (source) hosted = { ...hosted, ...source }
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
   if (salt) hosted = withSalt(hosted, salt)
   const hasNewMigration =
@@ -132,8 +139,24 @@ export async function registerEntityType(
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     // The row has changed since we read it, or a consumer of this name was deleted meanwhile. Compare again.
-    return registerEntityType(ports, app, definition)
+    return registerEntityType(ports, app, declared)
   }
+}
+
+/** Decides a type's number of shards if its code leaves that open: the stored number, and otherwise the default. */
+async function withStoredShards(
+  ports: RegistrationPorts,
+  app: string,
+  declared: EntityDefinition,
+  stored: EntityTypeRow | undefined,
+): Promise<EntityDefinition> {
+  const shardsOr = (fallback: number) => (declared.hasDefaultShards ? (stored?.shards ?? fallback) : declared.shards)
+  if (!isConsumer(declared)) return { ...declared, shards: shardsOr(declared.shards) }
+  // A consumer's partitions depend on the shards of its source, which is registered even if no host runs it yet.
+  const source = await registerEntityType(ports, app, declared.source)
+  const consumer: ConsumerDefinition = { ...declared, source, shards: shardsOr(defaultPartitions(source)) }
+  if (stored === undefined) expectPartitions(consumer.shards, source)
+  return consumer
 }
 
 /**

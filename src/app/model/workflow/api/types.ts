@@ -91,7 +91,7 @@ export interface GraphOptions<Input = unknown, Signals = AnySignals> {
   /**
    * The number of shards, from 1 to 65,536, fixed when the workflow is first hosted. It limits how many hosts can own
    * runs, not how many can run tasks.
-   * @defaultValue 16
+   * @defaultValue the stored number, or 16 for a new workflow
    */
   readonly shards?: number
   /**

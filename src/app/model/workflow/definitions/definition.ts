@@ -219,6 +219,7 @@ export function defineWorkflow(
   const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, handlers),
+    hasDefaultShards: options.shards === undefined,
     largeStarts,
     hostedVersions: [version],
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>

@@ -131,8 +131,8 @@ function restoreTimeOf(shard: Shard): number {
 }
 
 /** An author who has not heard of partitions expects one row for a key such as `['total']`, and would get one in each. */
-function expectChosenPartitions({ type, shards, isPartitionedByDefault }: ConsumerDefinition): void {
-  if (!isPartitionedByDefault) return
+function expectChosenPartitions({ type, shards, hasDefaultShards }: ConsumerDefinition): void {
+  if (!hasDefaultShards) return
   const problem = `ctx.get needs the option partitions, because each partition of the consumer ${type} has its own rows`
   const advice = `set partitions: ${shards}, which it has now. A total over all entities needs partitions: 1, and a change of that number needs a new name`
   throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
