@@ -60,6 +60,7 @@ export const verifyTurn = fn('verify-turn', { retention: '1h' }, async ({ app },
 export const Conversation = entity(
   'conversation',
   {
+    retention: '1d', // Old turns are personal data, so they go soon.
     initialState: () => ({ turns: [] as Message[][], asked: 0, runId: '' }),
     events: {
       asked(state, { text, runId }: { text: string; runId: string }) {

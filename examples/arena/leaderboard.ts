@@ -11,6 +11,7 @@ export interface Standing {
 export const Player = entity(
   'player',
   {
+    retention: '7d',
     initialState: (name): Standing => ({ name, points: 0, wins: 0, matches: 0 }),
     events: {
       played(state, { points, hasWon }: { points: number; hasWon: boolean }) {

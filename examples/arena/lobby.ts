@@ -32,7 +32,7 @@ type LobbyContext = EntityContext<LobbyState, typeof events>
 /** Knows who is online, and groups waiting players into matches. Its id is 'main'. */
 export const Lobby = entity(
   'lobby',
-  { initialState, events, shards: 1 },
+  { initialState, events, shards: 1, retention: '1h' },
   {
     commands: {
       /** Creates the lobby. Nobody can be present at an entity that does not exist. */

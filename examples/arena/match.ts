@@ -20,6 +20,7 @@ export interface MatchState {
 export const Match = entity(
   'match',
   {
+    retention: '1h', // Nobody needs the history of a finished match.
     initialState: (): MatchState => ({ phase: 'countdown', untilMs: 0, seats: [] }),
     events: {
       seated: (state, seat: { name: string; isBot: boolean }) => void state.seats.push({ ...seat, score: 0 }),

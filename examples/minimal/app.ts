@@ -6,6 +6,7 @@ import { z } from 'zod'
 export const Counter = entity(
   'counter',
   {
+    retention: '7d', // How long events are kept. The state lasts.
     initialState: () => ({ count: 0 }),
     events: {
       added(state, amount: number) {

@@ -11,6 +11,7 @@ const Cents = z.int().positive()
 export const Account = entity(
   'account',
   {
+    retention: '30d', // A month of history, to explain a balance.
     initialState: (id) => ({ cents: id === REVENUE ? 0 : WELCOME_CENTS }),
     events: {
       changed(state, cents: number) {

@@ -7,6 +7,7 @@ import { checkout } from './checkout.js'
 export const Cart = entity(
   'cart',
   {
+    retention: '1d',
     initialState: () => ({ quantities: new Map<Sku, number>(), checkouts: 0 }),
     events: {
       changed(state, { sku, quantity }: Line) {

@@ -6,6 +6,7 @@ export const INITIAL_STOCK = 20
 export const Stock = entity(
   'stock',
   {
+    retention: '7d',
     initialState: () => ({ available: INITIAL_STOCK }),
     events: {
       changed(state, quantity: number) {

@@ -4,6 +4,7 @@ import { order } from './order.js'
 export const Product = entity(
   'product',
   {
+    retention: '30d',
     initialState: () => ({ stock: 0, sales: 0 }),
     events: {
       restocked(state, count: number) {

@@ -16,6 +16,7 @@ export const wordsOf = (text: string): string[] => text.toLowerCase().match(/[\p
 export const Auction = entity(
   'auction',
   {
+    retention: '7d', // A week of bids, to settle disputes.
     initialState: () => ({
       tenant: '',
       title: '',

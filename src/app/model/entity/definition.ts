@@ -220,7 +220,7 @@ export function entity<
     presence: 'an object or undefined',
     live: 'an object or undefined',
   })
-  const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
+  const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1d', migrations = {} } = model
   if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
   const reserved = Object.keys(behavior.commands).find(isReservedName)
   if (reserved !== undefined) {

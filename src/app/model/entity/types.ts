@@ -196,9 +196,9 @@ export interface EntityModel<S, E> {
   /**
    * The minimum time for which commits are kept, at least one second. `stateAt`, event watchers and the deduplication
    * of retries depend on this history. The current state is kept until the entity is deleted. With `'forever'`, the
-   * log of a deleted entity is kept for one day.
+   * log of a deleted entity is kept for one day. A small commit takes about 250 bytes on each replica.
    *
-   * @defaultValue `'1h'`
+   * @defaultValue `'1d'`
    */
   readonly retention?: Duration | 'forever'
   /**
