@@ -24,7 +24,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { testEntity } from '../../src/testing/index.js'
 import { expensive } from '../support/cases.js'
 import { List } from './runtime/entities/fixtures.js'
-import { graphWhen, hasStep, type Scenario, withHost } from './runtime/workflows/fixtures.js'
+import { descriptionWhen, hasStep, type Scenario, withHost } from './runtime/workflows/fixtures.js'
 
 const TIMESTAMP = 1_800_000_001_000
 const CENTURY = '36500d'
@@ -145,7 +145,7 @@ describe('in a workflow function', () => {
       const run = await app.start('waiting')
       await cluster.clock.sleep('2s')
       await hosts[0]!.restart({ modules: [waiting(wait, TIMESTAMP)] })
-      await graphWhen(cluster, run, ({ status }) => status === 'stuck')
+      await descriptionWhen(cluster, run, ({ status }) => status === 'stuck')
       await expect(run.result()).rejects.toThrow(SUGGESTS_DATE)
 
       await hosts[0]!.restart({ modules: [waiting(wait, new Date(TIMESTAMP))] })
@@ -158,7 +158,7 @@ describe('in a workflow function', () => {
     const once = limit('once', { rate: { count: 1, per: CENTURY } })
     const limited = fn('limited', { shards: 1, limit: once }, () => 'ran')
     return withHost([waiting(WAITS[0]![1], CENTURY), limited, once], async ({ app, cluster, hosts }) => {
-      await graphWhen(cluster, await app.start('waiting'), hasStep('wait'))
+      await descriptionWhen(cluster, await app.start('waiting'), hasStep('wait'))
       expect(await app.invoke(limited)).toBe('ran')
       await expect(app.invoke(limited, undefined, { timeout: '2s' })).rejects.toThrow('has no result')
       expect(hosts[0]!.logs.join()).not.toContain('timestamp')

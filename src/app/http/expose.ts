@@ -5,7 +5,7 @@ import { workflowOf } from '../model/workflow/definitions/definition.js'
 import type { ExposedEntityParts, ExposeEntityOptions, ExposeWorkflowOptions } from './expose-options.js'
 import { expectEntityExposure, expectWorkflowExposure } from './exposure-checks.js'
 import type { AccessOf, ApiOf, Listed, Mistakes, NamesOf, StartAccessOf } from './exposure-types.js'
-import { type RunOperation } from './rules.js'
+import type { RunOperation } from './rules.js'
 
 /** The options of {@link expose}, in a form from which the compiler infers what they list. */
 type ExposeOptions<
