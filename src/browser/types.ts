@@ -1,4 +1,5 @@
 import type { Arguments, Immutable, Result } from '../app/model/entity/types.js'
+import type { DataArguments, DataField } from '../app/model/workflow/api/sent-types.js'
 import type { Duration } from '../common/base/parse-duration.js'
 import type { ClientError } from './errors.js'
 
@@ -288,8 +289,10 @@ export type RemoteRun<Api, Name> = Pick<
      */
     signal<Signal extends keyof PartOf<Api, 'workflow', Name, 'signals'> & string>(
       name: Signal,
-      data?: PartOf<Api, 'workflow', Name, 'signals'>[Signal],
-      options?: { readonly question?: string | undefined },
+      ...rest: DataArguments<
+        PartOf<Api, 'workflow', Name, 'signals'>[Signal],
+        [options?: { readonly question?: string | undefined }]
+      >
     ): Promise<void>
     /**
      * Sends an update, and returns the answer of its handler.
@@ -297,7 +300,9 @@ export type RemoteRun<Api, Name> = Pick<
      */
     update<Update extends keyof PartOf<Api, 'workflow', Name, 'updates'> & string>(
       name: Update,
-      data?: PartOf<Api, 'workflow', Name, 'updates'>[Update] extends { input: infer Data } ? Data : never,
+      ...data: DataArguments<
+        PartOf<Api, 'workflow', Name, 'updates'>[Update] extends { input: infer Data } ? Data : never
+      >
     ): Promise<PartOf<Api, 'workflow', Name, 'updates'>[Update] extends { output: infer Answer } ? Answer : never>
     /** Returns a published value, or undefined if there is none yet. */
     query<Published extends keyof PartOf<Api, 'workflow', Name, 'published'> & string>(
@@ -314,8 +319,7 @@ export interface RemoteStartOptions<Signals = Record<string, unknown>> {
   readonly id?: string | undefined
   /** Signals the run with this `id`, and first starts it if it does not exist. An existing run keeps its input. */
   readonly withSignal?:
-    | { [Name in keyof Signals & string]: { readonly name: Name; readonly data?: Signals[Name] } }[keyof Signals &
-        string]
+    | { [Name in keyof Signals & string]: { readonly name: Name } & DataField<Signals[Name]> }[keyof Signals & string]
     | undefined
 }
 

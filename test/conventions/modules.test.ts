@@ -22,7 +22,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
       'src/app/model/entity/patch/read-only.ts',
       'src/common/base/backoff.ts',
     ],
-    types: ['src/app/model/entity/types.ts'],
+    types: ['src/app/model/entity/types.ts', 'src/app/model/workflow/api/sent-types.ts'],
   },
   'src/testing': { imports: ['src'] },
   cli: { imports: ['src/common', 'src/client', 'src/app', 'src/platform', 'src/server', 'src/store/storage/lock.ts'] },

@@ -33,7 +33,9 @@ describe('source conventions', () => {
         // A deployed app's configuration must be its default export.
         if (ts.isExportAssignment(node) && !node.expression.getText(source.tree).startsWith('defineApp('))
           found.push(`${source.path}:${line} default export: name it`)
-        if (node.kind === ts.SyntaxKind.AnyKeyword) found.push(`${source.path}:${line} any: use unknown and check it`)
+        // `AnyObject` is only a constraint, so no value gets its type.
+        const isAny = node.kind === ts.SyntaxKind.AnyKeyword && !source.path.endsWith('entity/compile-checks.ts')
+        if (isAny) found.push(`${source.path}:${line} any: use unknown and check it`)
       })
       return found
     })

@@ -1,6 +1,7 @@
 import { expectNoExtraArguments, invalidArgument, ONE_OPTIONS_OBJECT } from '../../common/base/arguments.js'
 import { definitionOf } from '../model/entity/definition.js'
 import type { Entity } from '../model/entity/types.js'
+import type { Workflow } from '../model/workflow/api/types.js'
 import { workflowOf } from '../model/workflow/definitions/definition.js'
 import type { ExposedEntityParts, ExposeEntityOptions, ExposeWorkflowOptions } from './expose-options.js'
 import { expectEntityExposure, expectWorkflowExposure } from './exposure-checks.js'
@@ -39,7 +40,7 @@ type ExposeOptions<
 /** An item of the `expose` option, as returned by {@link expose}. */
 export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWorkflowOptions {
   /** The entity type, workflow or function. */
-  readonly definition: Entity
+  readonly definition: Entity | Workflow
   /** Carries the types of what is exposed, for the browser client. It does not exist at run time. */
   readonly api?: Api
 }
@@ -59,7 +60,7 @@ export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWork
  */
 // With one overload for entities and one for workflows, the compiler would explain every mistake in terms of the last one.
 export function expose<
-  Target extends Entity,
+  Target extends Entity | Workflow,
   Command extends NamesOf<Target, 'commands'> = never,
   View extends NamesOf<Target, 'views'> = never,
   LiveView extends NamesOf<Target, 'liveViews'> = never,
@@ -73,12 +74,12 @@ export function expose<
   target: Target,
   options: ExposeOptions<Target, Command, View, LiveView, HasInput, Operation, Signal, Update, Published, Option>,
 ): Exposure<ApiOf<Target, Listed<Command, View, LiveView, HasInput, Operation, Signal, Update, Published, Option>>>
-export function expose(target: Entity, given: object = {}, ...extra: unknown[]): Exposure {
+export function expose(target: Entity | Workflow, given: object = {}, ...extra: unknown[]): Exposure {
   expectNoExtraArguments('expose', extra, ONE_OPTIONS_OBJECT)
   const definition = definitionOf(target, 'the first argument of expose')
   const options = given as Omit<Exposure, 'definition' | 'api'>
   if (definition.category === 'workflow') expectWorkflowExposure(workflowOf(definition), options)
   else if (definition.category === 'entity') expectEntityExposure(definition, options)
   else throw invalidArgument('the first argument of expose', definition.type, 'an entity type, workflow or function')
-  return { ...options, definition }
+  return { ...options, definition: target }
 }

@@ -37,11 +37,11 @@ export interface Listed<
 /** A field that carries types for the compiler, or `Otherwise` if `Target` does not have it. */
 type Field<Target, Name, Otherwise = unknown> = Name extends keyof Target ? Required<Target>[Name] : Otherwise
 
-type IfWorkflow<Target, Then, Else> = 'signature' extends keyof Target ? Then : Else
+type IfWorkflow<Target, Then, Else> = 'signalTypes' extends keyof Target ? Then : Else
 
-/** The parts that can be exposed, by kind and name. The commands of a workflow are built in, and are not among them. */
+/** The parts that can be exposed, by kind and name. */
 interface PartsOf<Target> {
-  readonly commands: IfWorkflow<Target, unknown, Field<Field<Target, 'types'>, 'commands'>>
+  readonly commands: Field<Field<Target, 'types'>, 'commands'>
   readonly views: Field<Field<Target, 'types'>, 'views'>
   readonly liveViews: Field<Field<Field<Target, 'types'>, 'live'>, 'views'>
   readonly signals: Field<Target, 'signalTypes'>

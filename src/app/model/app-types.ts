@@ -284,12 +284,14 @@ export type EntityHandle<S, E, C, V, By = 'any'> = HandleMethods<S, E, C, V, By>
 }
 
 /** The reducers, commands or views of an entity type that is known only by name. */
-export type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
+type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
 
 /** Gives access to the entities, workflow runs and consumers of an app, whichever process hosts them. */
 export interface App extends WorkflowClient {
   /** This process's generated host name, or null if it hosts nothing. */
   readonly host: string | null
+  /** Returns an untyped handle, for a caller that does not have the definition. */
+  entity(type: string, id: string): EntityHandle<unknown, Untyped, Untyped, Untyped, readonly string[]>
   /**
    * Returns a handle to an entity, without any I/O. The entity is created by its first successful command, or by one of
    * those that its type lists in `createdBy`.
@@ -304,8 +306,11 @@ export interface App extends WorkflowClient {
     definition: Entity<S, E, C, V> & Creation<By>,
     id: string,
   ): EntityHandle<S, E, C, V, By>
-  /** Returns an untyped handle, for a caller that does not have the definition. */
-  entity(type: string, id: string): EntityHandle<unknown, Untyped, Untyped, Untyped, readonly string[]>
+  /** Returns an untyped handle to the index that has this name in the latest release. */
+  index(
+    type: string,
+    name: string,
+  ): IndexHandle<{ readonly id: string; readonly [field: string]: unknown }, readonly unknown[]>
   /**
    * Returns a handle to one of the indexes that an entity type declares. This does no I/O.
    *
@@ -324,11 +329,6 @@ export interface App extends WorkflowClient {
     definition: Entity<S> & Indexed<X>,
     name: Name,
   ): IndexHandle<IndexRow<S, X[Name]>, IndexValues<S, X[Name]>>
-  /** Returns an untyped handle to the index that has this name in the latest release. */
-  index(
-    type: string,
-    name: string,
-  ): IndexHandle<{ readonly id: string; readonly [field: string]: unknown }, readonly unknown[]>
   /** Returns a handle to a consumer, given its definition or its name. This does no I/O. */
   consumer(definition: Consumer | string): ConsumerHandle
   /** Returns a handle to a schedule, given its definition or its name. This does no I/O. */
@@ -444,8 +444,8 @@ export interface App extends WorkflowClient {
     id: string,
     options: DiscardWaitingMessagesOptions,
   ): Promise<number>
-  /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
-  resumeEntity(definition: Entity | string, id: string): Promise<void>
+  /** Resumes a suspended entity or run. Does nothing if it is not suspended. */
+  resumeEntity(definition: Entity | Workflow | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */
   nowMs(): number
   /** Generates a new key for `withOptions({ idempotencyKey })`. */

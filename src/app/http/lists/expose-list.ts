@@ -160,6 +160,6 @@ export function exposeList(
   }
   expectRule(`the list ${name} of ${definition.type}`, 'authorize', authorize, '({ caller }) => caller !== null')
   const list = { definition, index, name, prefix, bounds, schemas, limit: pageLimitOf({ limit }), reverse }
-  const exposure: ListExposure = { definition, authorize: authorize as AccessRule, list }
+  const exposure: ListExposure = { definition: entity, authorize: authorize as AccessRule, list }
   return exposure
 }

@@ -18,12 +18,14 @@ import { durationMs, expectNoTimestamp, parseDuration } from '../../../common/ba
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
 import { type Outcome, RejectedError } from './calls/outcome.js'
+import type { Checked } from './compile-checks.js'
 import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
 import type { Indexed } from './indexes/types.js'
 import { type CreatedBy, createdByOf } from './lifecycle/existence.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
 import { type LogPolicy, ROLLING_LOG } from './log/log-policy.js'
+import type { ValidOptions } from './mistakes.js'
 import { type PresenceDefinition, presenceDefinition } from './pending/presence.js'
 import { isTimerHandlerName, parseTimerName } from './pending/timers.js'
 import type { EntityCategory } from './rows.js'
@@ -103,8 +105,8 @@ export interface EntityDefinition {
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
-/** Names that commands cannot have: the methods of a handle, and properties that JavaScript looks up on any object. */
-export const RESERVED_NAMES: readonly string[] = [
+/** The methods of a handle, and properties that JavaScript looks up on any object. */
+const HANDLE_PROPERTIES = [
   'as',
   'query',
   'stateAt',
@@ -116,7 +118,16 @@ export const RESERVED_NAMES: readonly string[] = [
   'toString',
   'valueOf',
   'constructor',
-]
+] as const
+
+/** The names that the compiler refuses for a command. Those that begin with `$` are kept for future methods of a handle. */
+export type ReservedName = (typeof HANDLE_PROPERTIES)[number] | `$${string}`
+
+/** Names that commands cannot have. */
+export const RESERVED_NAMES: readonly string[] = HANDLE_PROPERTIES
+
+/** An error before the state `S` is inferred would be reported at every use of the state, so the check waits for it. */
+type CheckedAfter<Behavior, S> = string extends keyof Behavior ? ([S] extends [never] ? unknown : Behavior) : unknown
 
 /** Whether no command can have this name. Names that begin with `$` are kept for methods that handles may get later. */
 export function isReservedName(name: string): boolean {
@@ -167,22 +178,25 @@ export function entity<
   LV extends Views<W> = Views<W>,
   Type extends string = string,
   const X = unknown,
-  Checked extends keyof C | keyof V = never,
-  LiveChecked extends keyof LV = never,
+  WithSchema extends keyof C | keyof V = never,
+  LiveWithSchema extends keyof LV = never,
   By extends 'any' | readonly string[] = 'any',
+  Model extends ValidOptions<Model> = object,
+  Behavior extends ValidOptions<Behavior, ReservedName> = object,
 >(
   type: Type,
   // `Reducers<S>` is not a constraint of `E`, because the reducers would then be typed before `S` is inferred from
   // `initialState: (id) => …`. `Reducers` comes first in the intersection, so that a truncated type error about a
   // reducer still mentions it.
-  model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
+  model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X } & Checked<Model>,
   behavior: EntityBehavior<S, E, C, V, W, I, LV> &
+    CheckedAfter<Behavior, NoInfer<S>> &
     CreatedByOption<By, X, NoInfer<S>, NoInfer<C>> & {
-      readonly schemas?: { readonly [Name in Checked]?: unknown }
-      readonly live?: { readonly schemas?: { readonly [Name in LiveChecked]?: unknown } }
+      readonly schemas?: { readonly [Name in WithSchema]?: unknown }
+      readonly live?: { readonly schemas?: { readonly [Name in LiveWithSchema]?: unknown } }
     },
 ): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X> &
-  WithSchemas<Checked, LiveChecked> &
+  WithSchemas<WithSchema, LiveWithSchema> &
   Creation<By>
 export function entity<
   S,
@@ -233,7 +247,7 @@ export function entity<
   const { commands, views = {} } = behavior
   const schemas = schemaMap('schemas', behavior.schemas, [...Object.keys(commands), ...Object.keys(views)])
   const indexes = indexSpecsOf(model.indexes ?? {}, model.initialState)
-  const definition: EntityDefinition = {
+  const definition: EntityDefinition & { readonly category: 'entity' } = {
     category: 'entity',
     isUserCode: true,
     log: ROLLING_LOG,

@@ -148,6 +148,18 @@ export interface EntityContext<S, E> {
     to: Entity<unknown, unknown, C>,
     id: string,
   ): { readonly [Name in keyof C]: (...args: Immutable<Arguments<C[Name]>>) => void }
+  /**
+   * Sends a message that starts, signals or stops a run, with the same guarantees.
+   *
+   * @example
+   * ```ts
+   * ctx.send(verifySeller, 's-1').signal('verdict', { ok: true })
+   * ```
+   */
+  send<Messages>(
+    to: { readonly category: 'workflow'; readonly messageTypes?: ((input: never) => Messages) | object },
+    id: string,
+  ): Messages
 }
 
 /** A command call that one entity has sent to another with {@link EntityContext.send}. */
@@ -365,6 +377,10 @@ export interface Creation<By = 'any'> {
 
 /** An entity type, as returned by {@link entity}. */
 export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown, L = unknown> {
+  /** Refuses a workflow, which has a `signature`, with this advice. It does not exist at run time. */
+  readonly signature?: 'this is a workflow: use app.start, app.getRun, app.listRuns or a child run'
+  /** Distinguishes entity types from other definitions. */
+  readonly category: 'entity'
   /** The name of the entity type. */
   readonly type: string
   /** Carries the type parameters for the compiler. It is undefined at run time. */

@@ -1,7 +1,6 @@
 import type { App, AppDefinitions } from '../../../app/model/app-types.js'
 import { DEFINITION_OPTION_TYPES } from '../../../app/model/entity/definition.js'
 import { appLimits } from '../../../app/model/entity/limits.js'
-import type { Entity } from '../../../app/model/entity/types.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
 import { HostScheduler } from '../../../app/runtime/base/host-scheduler.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
@@ -99,10 +98,7 @@ export class SimHost implements SimulatedHost {
   readonly listWaitingMessages: App['listWaitingMessages'] = (of, id) => this.#app.listWaitingMessages(of, id)
   readonly discardWaitingMessages: App['discardWaitingMessages'] = (...args) =>
     this.#app.discardWaitingMessages(...args)
-
-  resumeEntity(of: Entity | string, id: string): Promise<void> {
-    return this.#app.resumeEntity(of, id)
-  }
+  readonly resumeEntity: App['resumeEntity'] = (of, id) => this.#app.resumeEntity(of, id)
 
   nowMs(): number {
     return this.#app.nowMs()

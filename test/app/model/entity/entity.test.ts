@@ -9,6 +9,7 @@ const model = { initialState: () => ({ value: null as unknown }), events: {} }
 describe('an entity definition', () => {
   it.each([
     [() => entity('a/b', model, { commands: {} }), /the entity type is "a\/b"; expected 1 to 64 letters/],
+    // @ts-expect-error JavaScript gets this error only at run time.
     [() => entity('a', model, { commands: { watch() {} } }), /a command of a is "watch"; expected a name other/],
     [() => entity('a', model, { commands: { $add() {} } } as never), /is "\$add"; .* does not begin with "\$"/],
     [() => entity('a', { ...model, shards: 70_000 }, { commands: {} }), /shards is 70000; expected at most 65536/],

@@ -65,6 +65,7 @@ describe('a function of the wrong kind', () => {
   type Builder = Parameters<Parameters<typeof graph>[2]>[0]
 
   it('is refused by graph(), which names workflow()', () => {
+    // @ts-expect-error JavaScript gets this error only at run time.
     expect(() => graph('wrong', async () => {})).toThrow(/is async.*workflow\(\)/)
   })
 

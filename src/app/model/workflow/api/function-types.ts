@@ -4,6 +4,7 @@ import type { Transaction } from '../../../../client/transactions/types.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
 import type { Schema } from '../../../../common/base/schema.js'
+import type { Checked, IfAsync, Without } from '../../entity/compile-checks.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { CompensationBuilder, CompensationOptions, MapOptions } from './builder-types.js'
 import type { Task, TaskContext, TaskOptions } from './task-types.js'
@@ -13,7 +14,7 @@ import type {
   AnyUpdates,
   ChildRunOptions,
   GraphOptions,
-  RunOptions,
+  RunCommands,
   SentUpdatePart,
   UpdatePart,
   Workflow,
@@ -122,17 +123,20 @@ export interface WaitOptions {
   readonly question?: string
 }
 
+/** Refuses the function `F` if it is asynchronous. */
+type OnlyReads<F extends object> = Without<F, IfAsync<F, 'remove async: this function may only read variables'>>
+
 /**
  * The options of `ctx.onUpdate`.
  * @inline
  */
-interface UpdateHandlerOptions<Data> {
+interface UpdateHandlerOptions<Data, Validator> {
   /**
    * Checks an update before its handler is called, and throws `RejectedError` to refuse it. A replay skips the
    * validator, so a deploy can change it freely. It must be synchronous, and must only read variables.
    * @defaultValue every update reaches the handler
    */
-  readonly validator?: (data: Data) => void
+  readonly validator?: ((data: Data) => void) & Checked<Validator>
 }
 
 /** What a wait with a timeout returns. A signal without data becomes `true`, so that it cannot look like the timeout. */
@@ -246,19 +250,7 @@ export interface WorkflowContext<
   send<OtherInput, OtherSignals = AnySignals>(
     workflow: Workflow<OtherInput, unknown, OtherSignals>,
     id: string,
-  ): {
-    /**
-     * Starts the run, without waiting for its result. If the id has a run, even one with the same input, the step fails
-     * with `ALREADY_STARTED`, unless the option `withSignal` joins that run or `reuseId` replaces it.
-     */
-    start(input: OtherInput, options?: RunOptions<OtherSignals>): Step<void>
-    /** Sends the run a signal. */
-    signal<Name extends keyof OtherSignals & string>(name: Name, data?: OtherSignals[Name]): Step<void>
-    /** Cancels the run, which can still clean up. */
-    cancel(): Step<void>
-    /** Ends the run at once, without cleanup. */
-    terminate(): Step<void>
-  }
+  ): RunCommands<OtherInput, OtherSignals, Step<void>>
   /** Starts a child run for each of up to 10,000 items, as one step. The results are in the order of the items. */
   map<Item, Result>(
     workflow: Workflow<Item, Result>,
@@ -319,19 +311,26 @@ export interface WorkflowContext<
    * ```
    */
   readonly onUpdate: string extends keyof Updates
-    ? <T>(name: string, handler: (data: T) => unknown, options?: UpdateHandlerOptions<T>) => () => void
-    : <Name extends keyof Updates>(
+    ? <T, Validator extends OnlyReads<Validator> = object>(
+        name: string,
+        handler: (data: T) => unknown,
+        options?: UpdateHandlerOptions<T, Validator>,
+      ) => () => void
+    : <Name extends keyof Updates, Validator extends OnlyReads<Validator> = object>(
         name: Name,
         handler: (
           data: UpdatePart<Updates[Name], 'input'>,
         ) => SentUpdatePart<Updates[Name], 'output'> | PromiseLike<SentUpdatePart<Updates[Name], 'output'>>,
-        options?: UpdateHandlerOptions<UpdatePart<Updates[Name], 'input'>>,
+        options?: UpdateHandlerOptions<UpdatePart<Updates[Name], 'input'>, Validator>,
       ) => () => void
   /**
    * Resolves to true once `predicate` holds, or to false after `timeout`. The predicate is checked whenever the function
    * has run, and must only read variables. It still holds when the code after the `await` starts, so it can be a lock.
    */
-  condition(predicate: () => unknown, options?: { readonly timeout?: Duration | Date }): Promise<boolean>
+  condition<Predicate extends OnlyReads<Predicate> = object>(
+    predicate: (() => unknown) & Checked<Predicate>,
+    options?: { readonly timeout?: Duration | Date },
+  ): Promise<boolean>
   /**
    * Stores a copy of a value for `run.query` and `run.watch`. A function is called whenever the workflow has run, and
    * must only read variables. A run can publish 100 names and 64 KiB. They stay after `continueAsNew` and after its end.

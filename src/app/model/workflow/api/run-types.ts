@@ -1,6 +1,7 @@
 /** The public types with which callers start runs, list them, and work with a single one. */
 
 import type { Duration } from '../../../../common/base/duration.js'
+import type { DataArguments } from './sent-types.js'
 import type {
   AnyPublished,
   AnySignals,
@@ -27,7 +28,7 @@ export interface StartOptions<Signals = AnySignals> extends RunOptions<Signals> 
 }
 
 /** The options of `app.invoke`. */
-export interface InvokeOptions extends StartOptions {
+export interface InvokeOptions<Signals = AnySignals> extends StartOptions<Signals> {
   /**
    * How long to wait for the result: at most `'24d'`, or `Infinity`. The run continues after a timeout.
    * @defaultValue the app's timeout
@@ -85,7 +86,10 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, `EXPIRED` after the signal's
    * timeout in a graph, or `TOO_MANY_SIGNALS` if a function would have over 1,000 or 128 KiB of unread signals.
    */
-  signal<Name extends keyof Signals & string>(name: Name, data?: Signals[Name], options?: SignalOptions): Promise<void>
+  signal<Name extends keyof Signals & string>(
+    name: Name,
+    ...rest: DataArguments<Signals[Name], [options?: SignalOptions]>
+  ): Promise<void>
   /**
    * Sends an update to the function's `ctx.onUpdate` handler, and returns its answer. It is queued with the signals.
    *
@@ -99,8 +103,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    */
   update<Name extends keyof Updates & string>(
     name: Name,
-    data?: SentUpdatePart<Updates[Name], 'input'>,
-    options?: UpdateOptions,
+    ...rest: DataArguments<SentUpdatePart<Updates[Name], 'input'>, [options?: UpdateOptions]>
   ): Promise<UpdatePart<Updates[Name], 'output'>>
   /**
    * Returns a value of `ctx.publish`, or undefined if there is none yet. Unless the function is failing, this first lets
@@ -401,6 +404,12 @@ export interface RunList extends AsyncIterable<RunSummary> {
 
 /** The methods of an `App` that start and find workflow runs. */
 export interface WorkflowClient {
+  /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
+  start<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
+    workflow: Workflow<void, Result, Signals, Updates, Published>,
+  ): Promise<Run<Result, Signals, Updates, Published>>
+  /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
+  start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
   /**
    * Starts a run, and resolves once it is stored. If a run with the same id and input exists, returns that run.
    *
@@ -418,12 +427,10 @@ export interface WorkflowClient {
     input: NoInfer<Input>,
     options?: StartOptions<NoInfer<Signals>>,
   ): Promise<Run<Result, Signals, Updates, Published>>
-  /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
-  start<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
-    workflow: Workflow<void, Result, Signals, Updates, Published>,
-  ): Promise<Run<Result, Signals, Updates, Published>>
-  /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
-  start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
+  /** Invokes a function or workflow that takes no input. */
+  invoke<Result>(workflow: Workflow<void, Result>): Promise<Result>
+  /** Invokes a function or workflow by name. */
+  invoke(workflow: string, input?: unknown, options?: InvokeOptions): Promise<unknown>
   /**
    * Starts a function or workflow, and waits for its result. With an `id`, a repeated call returns the same result.
    *
@@ -433,15 +440,11 @@ export interface WorkflowClient {
    * ```
    * @throws RunOutcomeError `FAILED` with a `StepError` as its `details`, or any error of `start` and `Run.result`.
    */
-  invoke<Input, Result>(
-    workflow: Workflow<Input, Result>,
+  invoke<Input, Result, Signals = AnySignals>(
+    workflow: Workflow<Input, Result, Signals>,
     input: NoInfer<Input>,
-    options?: InvokeOptions,
+    options?: InvokeOptions<NoInfer<Signals>>,
   ): Promise<Result>
-  /** Invokes a function or workflow that takes no input. */
-  invoke<Result>(workflow: Workflow<void, Result>): Promise<Result>
-  /** Invokes a function or workflow by name. */
-  invoke(workflow: string, input?: unknown, options?: InvokeOptions): Promise<unknown>
   /** Returns a handle to a run. Makes no request, and does not check that the run exists. */
   getRun<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
     workflow: Workflow<never, Result, Signals, Updates, Published> | string,

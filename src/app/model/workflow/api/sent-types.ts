@@ -62,3 +62,17 @@ export type Returned<OutputSchema, Result> = [OutputSchema] extends [Schema<infe
     ? Result
     : Parsed
   : Result
+
+/**
+ * The arguments after the name of a signal or an update. The data is optional only if its schema accepts undefined.
+ * @inline
+ */
+export type DataArguments<Data, Rest extends unknown[] = []> = undefined extends Data
+  ? [data?: Data, ...Rest]
+  : [data: Data, ...Rest]
+
+/**
+ * The data of a signal, as a field. It is optional only if its schema accepts undefined.
+ * @inline
+ */
+export type DataField<Data> = undefined extends Data ? { readonly data?: Data } : { readonly data: Data }

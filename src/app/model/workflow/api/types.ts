@@ -5,9 +5,9 @@
 
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Accepting, Schema } from '../../../../common/base/schema.js'
-import type { Entity } from '../../entity/types.js'
+import type { Immutable } from '../../entity/types.js'
 import type { Limits, Priority } from '../../limit/types.js'
-import type { Sent } from './sent-types.js'
+import type { DataArguments, DataField, Sent } from './sent-types.js'
 
 /**
  * A task definition, whatever its arguments and result.
@@ -145,9 +145,8 @@ export type IdReuse = 'never' | 'ifFailed' | 'ifEnded'
 export type StartSignal<Signals = AnySignals> = {
   [Name in keyof Signals & string]: {
     readonly name: Name
-    readonly data?: Signals[Name]
     readonly idempotencyKey?: string | undefined
-  }
+  } & DataField<Signals[Name]>
 }[keyof Signals & string]
 
 /**
@@ -194,19 +193,29 @@ export interface ChildRunOptions {
   readonly reuseId?: IdReuse | undefined
 }
 
-/** The messages that entities and consumers can `send` to a run. */
-export interface RunCommands<Input> {
+/**
+ * An entity, whose `ctx.send` returns nothing, may send read-only data, such as a part of `ctx.state`.
+ * @inline
+ */
+type Sendable<Data, Returned> = [undefined] extends [Returned] ? Immutable<Data> : Data
+
+/** What `ctx.send` can do to a run. In a workflow, each call returns a `Step`. In an entity or a consumer, it returns nothing. */
+export interface RunCommands<Input, Signals = AnySignals, Returned = void> {
   /**
-   * Starts the run. An entity takes the id from `ctx.scopedId`. If the id has a run, even one with the same input, the
-   * message is rejected with `ALREADY_STARTED`, unless the option `withSignal` joins that run or `reuseId` replaces it.
+   * Starts the run, without waiting for its result. An entity takes the id from `ctx.scopedId`. If the id has a run, even
+   * one with the same input, the start is rejected with `ALREADY_STARTED`, unless the option `withSignal` joins that run or
+   * `reuseId` replaces it.
    */
-  start(ctx: never, input: Input, options?: RunOptions): void
+  start(input: Sendable<Input, Returned>, options?: RunOptions<Sendable<Signals, Returned>>): Returned
   /** Sends a signal, like `run.signal`. */
-  signal(ctx: never, name: string, data?: unknown): void
-  /** Cancels the run, like `run.cancel`. */
-  cancel(ctx: never): void
-  /** Terminates the run, like `run.terminate`. */
-  terminate(ctx: never): void
+  signal<Name extends keyof Signals & string>(
+    name: Name,
+    ...data: DataArguments<Sendable<Signals[Name], Returned>>
+  ): Returned
+  /** Cancels the run, like `run.cancel`. It can still clean up. */
+  cancel(): Returned
+  /** Ends the run at once and without cleanup, like `run.terminate`. */
+  terminate(): Returned
 }
 
 /** A workflow definition, as returned by {@link workflow}, {@link graph} or {@link fn}. */
@@ -216,7 +225,11 @@ export interface Workflow<
   Signals = AnySignals,
   Updates = AnyUpdates,
   Published = AnyPublished,
-> extends Entity<unknown, unknown, RunCommands<Input>> {
+> {
+  /** Distinguishes workflows from other definitions. */
+  readonly category: 'workflow'
+  /** The name of the workflow. */
+  readonly type: string
   /** Carries the types for the compiler. It does not exist at run time. */
   readonly signature?: (input: Input) => Result
   /** Carries the types of the signals for the compiler. It does not exist at run time. */
@@ -225,6 +238,12 @@ export interface Workflow<
   readonly updateTypes?: Updates
   /** Carries the types of the published values for the compiler. It does not exist at run time. */
   readonly publishedTypes?: Published
+  /**
+   * Carries the types of what entities and consumers send, for the compiler. It does not exist at run time. The `object`
+   * keeps it from making workflows incompatible with each other. The parameter lets the compiler tell two of them apart
+   * without expanding a recursive input.
+   */
+  readonly messageTypes?: ((input: Input) => RunCommands<Input, Signals>) | object
 }
 
 /**

@@ -17,6 +17,7 @@ import {
 } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
 import { type CommandHandlers, toEntityCommands } from '../../entity/calls/typed-commands.js'
+import type { Checked, IfAsync, Without } from '../../entity/compile-checks.js'
 import { HandlerContext } from '../../entity/context.js'
 import {
   builtInEntity,
@@ -118,6 +119,7 @@ interface HostedCode {
 
 /** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
 export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
+  readonly category: 'workflow'
   /** The limits of every run. Undefined if there are none, or if the option `limit` is a callback that chooses them. */
   readonly runLimits: readonly LimitSpec[] | undefined
   /** Lets the host hand a large input, which it has loaded beforehand, to the synchronous command `start`. */
@@ -128,6 +130,12 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
   /** Whether the user's function has a parameter for the input, without a default. */
   readonly takesInput: boolean
 }
+
+/** Refuses an asynchronous function as the last argument of `graph()`. */
+type SynchronousBuild<Build extends object> = Without<
+  Build,
+  IfAsync<Build, 'remove async: await inside tasks, or define async code with workflow()'>
+>
 
 /**
  * Defines a graph: a workflow whose steps are all declared when a run starts. For async code, use {@link workflow}.
@@ -142,9 +150,14 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function graph<Input = void, Result = void, Name extends string = string>(
+export function graph<
+  Input = void,
+  Result = void,
+  Name extends string = string,
+  Build extends SynchronousBuild<Build> = object,
+>(
   name: Name,
-  build: (w: GraphBuilder, input: Input) => Result,
+  build: ((w: GraphBuilder, input: Input) => Result) & Checked<Build>,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name } & WithParsedTypes<Input>
 /** Defines a graph with its own retention, version or number of shards. See {@link GraphOptions}. */
 export function graph<
@@ -156,11 +169,12 @@ export function graph<
   RawSignals = unknown,
   InputSchema = unknown,
   OutputSchema = unknown,
+  Build extends SynchronousBuild<Build> = object,
 >(
   name: Name,
   options: GraphOptions<Input, Signals> &
     AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema; readonly output?: OutputSchema },
-  build: (w: GraphBuilder<Signals>, input: Input) => Result,
+  build: ((w: GraphBuilder<Signals>, input: Input) => Result) & Checked<Build>,
 ): Workflow<
   Sent<RawInput, Input>,
   Returned<OutputSchema, Result extends Ref<infer Value> ? Value : Result>,
@@ -220,6 +234,7 @@ export function defineWorkflow(
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, handlers),
     hasDefaultShards: options.shards === undefined,
+    category: 'workflow',
     largeStarts,
     hostedVersions: [version],
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>

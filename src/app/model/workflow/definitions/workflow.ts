@@ -5,6 +5,8 @@
 
 import { expectArgument, expectOptionNames, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { durationMs } from '../../../../common/base/duration.js'
+import type { Checked } from '../../entity/compile-checks.js'
+import type { ValidOptions } from '../../entity/mistakes.js'
 import type { WorkflowContext, WorkflowOptions } from '../api/function-types.js'
 import { InputMigrations } from '../api/input-migrations.js'
 import type { AcceptedValues, Returned, Sent, SentSignals, WithParsedTypes } from '../api/sent-types.js'
@@ -57,10 +59,14 @@ export function workflow<
   RawSignals = unknown,
   InputSchema = unknown,
   OutputSchema = unknown,
+  Options extends ValidOptions<Options> = object,
 >(
   name: Name,
   options: WorkflowOptions<Input, Signals, Updates, Published> &
-    AcceptedValues<RawInput, RawSignals> & { readonly input?: InputSchema; readonly output?: OutputSchema },
+    AcceptedValues<RawInput, RawSignals> & {
+      readonly input?: InputSchema
+      readonly output?: OutputSchema
+    } & Checked<Options>,
   handler: (ctx: WorkflowContext<Input, Signals, Updates, Published>, input: Input) => PromiseLike<Result>,
 ): Workflow<
   Sent<RawInput, Input>,

@@ -14,6 +14,7 @@ import type { Handler } from '../../../model/entity/definition.js'
 import { expectUnshared } from '../../../model/entity/isolation/shared-objects.js'
 import type { Receiver } from '../../../model/entity/messages/message-queues.js'
 import { keys, type RowKey, type RowWrite, type ShardRecord } from '../../../model/entity/rows.js'
+import type { Entity } from '../../../model/entity/types.js'
 import { decode, encodeChecked } from '../../../model/entity/values/values.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import type { HandlerScope } from '../../base/ports.js'
@@ -188,7 +189,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
       if (value === undefined) return readRow<T>(shard, key)
       return value === null ? undefined : decode<T>(value)
     },
-    send(receiver, id, ...extra: unknown[]) {
+    send(receiver: unknown, id: string, ...extra: unknown[]) {
       const { type, commands, expectMessageArguments } = receiverOf(receiver, id, extra)
       const sender = (name: string, ...args: unknown[]) => {
         const effects = activeEffects()
@@ -200,7 +201,9 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
         effects.messageBytes += MESSAGE_BYTES + bytes.length
         effects.receivers.push({ type, to: id })
         effects.sends.push((ctx) =>
-          (ctx.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
+          (ctx.send(receiver as Entity, id) as Record<string, Handler>)[name]!(
+            ...decode<[[[unknown[]]]]>(bytes)[0][0][0],
+          ),
         )
       }
       return Object.fromEntries([...commands.keys()].map((name) => [name, sender.bind(null, name)])) as never

@@ -129,7 +129,7 @@ function changesOf(kind: Kind, other: Kind): Change[] {
 const update = (name: string, seats: number) => async (run: Run) => void run.update(name, seats).catch(() => {})
 const signal = (name: string, data: unknown) => (run: Run) => run.signal(name, data)
 const onSeats = ({ ctx, account }: Scene, name: string, method: 'onSignal' | 'onUpdate' = 'onSignal') =>
-  ctx[method](name, (seats: number) => {
+  (ctx[method] as typeof ctx.onSignal)(name, (seats: number) => {
     account.seats = seats
   })
 const withLimit = ({ ctx, account }: Scene, seatsMax: () => number) =>
@@ -179,7 +179,7 @@ function fieldChanges(): Change[] {
   const listen =
     (method: 'onSignal' | 'onUpdate') =>
     ({ ctx, account }: Scene) =>
-      ctx[method]('seats', (data: { seats: number; extra?: number }) => {
+      (ctx[method] as typeof ctx.onSignal)('seats', (data: { seats: number; extra?: number }) => {
         account.seats = data.seats + (data.extra ?? 0)
       })
   const data = { seats: 5, extra: 2 }
