@@ -86,12 +86,21 @@ export type ApiOf<Config> = Config extends { readonly expose?: readonly (infer I
 /** The names of the entity types or workflows in `Api`. */
 export type NamesIn<Api, Kind extends string> = Api extends Record<Kind, infer Name extends string> ? Name : never
 
+/** The members of `Api` by the name of their entity type or workflow. The compiler builds this once for each app. */
+type ItemsByName<Api, Kind extends string> = Record<string, unknown> & {
+  [Item in Api as Item extends Record<Kind, infer Name extends string> ? Name : never]: Item
+}
+
+/** The members of `Api` that belong to `Name`. They are looked up, so that the compiler does not search `Api` for each name. */
+type ItemsOf<Api, Kind extends string, Name> = ItemsByName<Api, Kind>[Name & string]
+
 /** A part of the entity type or workflow `Name`, merged from all items of `expose` that list it. */
-export type PartOf<Api, Kind extends string, Name, Part extends string> = (
-  Api extends Record<Kind, infer Own> & Record<Part, infer Value>
-    ? Name extends Own
-      ? (part: Value) => void
-      : never
+type PartOf<Api, Kind extends string, Name, Part extends string> = MergedPart<ItemsOf<Api, Kind, Name>, Part>
+
+/** The intersection of one part of all `Items`. */
+type MergedPart<Items, Part extends string> = (
+  Items extends Record<Part, infer Value>
+    ? (part: Value) => void
     : never
 ) extends (part: infer Merged) => void
   ? Merged
@@ -328,8 +337,16 @@ export type StartArguments<Input, Options> = undefined extends Input
   ? [input?: Input, options?: Options]
   : [input: Input, options?: Options]
 
+/**
+ * The `this` of a client's method, from which it infers the client's `Config` again. If its result mentioned `Config` itself,
+ * the compiler would walk through the whole app at each call. A method that is called without its client works too.
+ */
+type ClientOf<Config> = { readonly '~config'?: Config } | object | ReturnType<() => void>
+
 /** A connection to the entities and workflows that a server exposes, as returned by {@link connect}. */
 export interface Client<Config = UntypedConfig> {
+  /** Carries the type for the compiler. It does not exist at run time. */
+  readonly '~config'?: Config
   /** The state of the socket. */
   readonly status: ClientStatus
   /** The name that `authenticate` has returned, or null for an anonymous caller. Undefined until that is known. */
@@ -343,30 +360,37 @@ export interface Client<Config = UntypedConfig> {
   /** Calls `listener` whenever `status` has changed. Returns a function that stops this. */
   onStatus(listener: (status: ClientStatus) => void): () => void
   /** Returns a handle to an entity, without any I/O. */
-  entity<Type extends NamesIn<ApiOf<Config>, 'entity'>>(
+  entity<Type extends NamesIn<ApiOf<Config>, 'entity'>, Own = Config>(
+    this: ClientOf<Own>,
     type: Type,
     id: string,
   ): RemoteEntity<
-    PartOf<ApiOf<Config>, 'entity', Type, 'commands'>,
-    PartOf<ApiOf<Config>, 'entity', Type, 'views'>,
-    RemoteLive<PartOf<ApiOf<Config>, 'entity', Type, 'liveViews'>, PartOf<ApiOf<Config>, 'entity', Type, 'liveInput'>>
+    PartOf<ApiOf<Own>, 'entity', Type, 'commands'>,
+    PartOf<ApiOf<Own>, 'entity', Type, 'views'>,
+    RemoteLive<PartOf<ApiOf<Own>, 'entity', Type, 'liveViews'>, PartOf<ApiOf<Own>, 'entity', Type, 'liveInput'>>
   >
   /** Returns a handle to what `exposeList` serves of an entity type, without any I/O. */
-  lists<Type extends NamesIn<ApiOf<Config>, 'listsOf'>>(
+  lists<Type extends NamesIn<ApiOf<Config>, 'listsOf'>, Own = Config>(
+    this: ClientOf<Own>,
     type: Type,
-  ): RemoteLists<PartOf<ApiOf<Config>, 'listsOf', Type, 'lists'>>
+  ): RemoteLists<PartOf<ApiOf<Own>, 'listsOf', Type, 'lists'>>
   /** Starts one run of a workflow or function. The run belongs to the caller. */
-  start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>>(
+  start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>, Own = Config>(
+    this: ClientOf<Own>,
     workflow: Name,
     ...rest: StartArguments<
-      PartOf<ApiOf<Config>, 'workflow', Name, 'input'>,
-      PartOf<ApiOf<Config>, 'workflow', Name, 'startOptions'> extends { id: true }
-        ? RemoteStartOptions<PartOf<ApiOf<Config>, 'workflow', Name, 'signals'>>
+      PartOf<ApiOf<Own>, 'workflow', Name, 'input'>,
+      PartOf<ApiOf<Own>, 'workflow', Name, 'startOptions'> extends { id: true }
+        ? RemoteStartOptions<PartOf<ApiOf<Own>, 'workflow', Name, 'signals'>>
         : 'to let pages choose ids, pass authorizeId to expose()'
     >
-  ): Promise<RemoteRun<ApiOf<Config>, Name>>
+  ): Promise<RemoteRun<ItemsOf<ApiOf<Own>, 'workflow', Name>, Name>>
   /** Returns a handle to an existing run, without any I/O. */
-  getRun<Name extends NamesIn<ApiOf<Config>, 'workflow'>>(workflow: Name, id: string): RemoteRun<ApiOf<Config>, Name>
+  getRun<Name extends NamesIn<ApiOf<Config>, 'workflow'>, Own = Config>(
+    this: ClientOf<Own>,
+    workflow: Name,
+    id: string,
+  ): RemoteRun<ItemsOf<ApiOf<Own>, 'workflow', Name>, Name>
   /** Replaces the socket, which keeps the credentials of its handshake, and restarts failed watches. Call it after a login or logout. */
   reconnect(): void
   /** Closes the socket for good. Watches end, and unanswered requests fail with `CANCELLED` or `OUTCOME_UNKNOWN`. */
