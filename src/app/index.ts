@@ -6,6 +6,7 @@
 
 /// <reference path="./raw.d.ts" preserve="true" />
 
+export type { RowPage } from '../client/tables/types.js'
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Schema } from '../common/base/schema.js'
@@ -71,6 +72,7 @@ export type {
   TickContext,
   View,
   ViewContext,
+  Views,
   WithSchemas,
 } from './model/entity/types.js'
 export { cloneValue } from './model/entity/values/values.js'
@@ -115,7 +117,7 @@ export type {
   UpdateOptions,
   WorkflowClient,
 } from './model/workflow/api/run-types.js'
-export type { WithParsedTypes } from './model/workflow/api/sent-types.js'
+export type { Sent, WithParsedTypes } from './model/workflow/api/sent-types.js'
 export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/api/task.js'
 export type { Task, TaskContext, TaskOptions } from './model/workflow/api/task-types.js'
 export type {
@@ -130,6 +132,7 @@ export type {
   IdReuse,
   Journal,
   Labels,
+  RunCommands,
   RunDescription,
   RunOptions,
   RunStatus,

@@ -1,29 +1,31 @@
 // Compares the public API of the compiled package with the report in docs/reference/api-reports, so that a change shows its effect on
-// users.
+// users. The reports include the types that the API refers to but does not export.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Extractor, ExtractorConfig, ExtractorLogLevel, type IConfigFile } from '@microsoft/api-extractor'
 import { root } from './project.js'
 
-/** The package's entry points. `includeUnexported` adds types that the API refers to but does not export. */
+/** The entry points of both packages, each after those whose types it uses. */
 const ENTRIES = [
-  { name: 'holdfast', module: 'client/index', includeUnexported: true },
-  { name: 'holdfast-app', module: 'app/index', includeUnexported: false },
-  { name: 'holdfast-browser', module: 'browser/index', includeUnexported: false },
-  { name: 'holdfast-react', module: 'browser/react', includeUnexported: false },
-  { name: 'holdfast-express-session', module: 'adapters/sessions/express', includeUnexported: false },
-  { name: 'holdfast-fastify-session', module: 'adapters/sessions/fastify', includeUnexported: false },
-  { name: 'holdfast-keyv', module: 'adapters/keyv', includeUnexported: false },
-  { name: 'holdfast-langgraph', module: 'adapters/langgraph/index', includeUnexported: false },
-  { name: 'holdfast-rate-limiter-flexible', module: 'adapters/rate-limiter-flexible', includeUnexported: false },
-  { name: 'holdfast-server', module: 'server/index', includeUnexported: true },
-  { name: 'holdfast-tables', module: 'client/tables/index', includeUnexported: false },
-  { name: 'holdfast-testing', module: 'testing/index', includeUnexported: false },
+  { name: 'holdfast', module: 'client/index' },
+  { name: 'holdfast-tables', module: 'client/tables/index' },
+  { name: 'holdfast-app', module: 'app/index' },
+  { name: 'holdfast-browser', module: 'browser/index' },
+  { name: 'holdfast-react', module: 'browser/react' },
+  { name: 'holdfast-express-session', module: 'adapters/sessions/express' },
+  { name: 'holdfast-fastify-session', module: 'adapters/sessions/fastify' },
+  { name: 'holdfast-keyv', module: 'adapters/keyv' },
+  { name: 'holdfast-langgraph', module: 'adapters/langgraph/index' },
+  { name: 'holdfast-rate-limiter-flexible', module: 'adapters/rate-limiter-flexible' },
+  { name: 'holdfast-server', module: 'server/index' },
+  { name: 'holdfast-testing', module: 'testing/index' },
 ]
+const WORK_FOLDER = join(root, 'dist', 'api')
 const update = process.argv.includes('--update')
 const quiet = { default: { logLevel: ExtractorLogLevel.None } }
 
-let changed = false
-for (const { name, module, includeUnexported } of ENTRIES) {
+/** Returns API Extractor's report, in which empty lines separate the declarations. */
+function extractReport(name: string, module: string): string {
   const configObject: IConfigFile = {
     projectFolder: root,
     mainEntryPointFilePath: join(root, 'dist', 'src', `${module}.d.ts`),
@@ -31,9 +33,9 @@ for (const { name, module, includeUnexported } of ENTRIES) {
     apiReport: {
       enabled: true,
       reportFileName: `${name}.api.md`,
-      reportFolder: join(root, 'docs/reference/api-reports'),
-      reportTempFolder: join(root, 'dist', 'api'),
-      includeForgottenExports: includeUnexported,
+      reportFolder: WORK_FOLDER,
+      reportTempFolder: WORK_FOLDER,
+      includeForgottenExports: true,
     },
     docModel: { enabled: false },
     dtsRollup: { enabled: false },
@@ -45,17 +47,33 @@ for (const { name, module, includeUnexported } of ENTRIES) {
     configObjectFullPath: undefined,
     packageJsonFullPath: join(root, 'package.json'),
   })
-  const { apiReportChanged } = Extractor.invoke(config, {
-    localBuild: update,
+  Extractor.invoke(config, {
     messageCallback: (message) => {
       message.handled = true
     },
   })
-  if (!apiReportChanged) continue
+  return readFileSync(join(WORK_FOLDER, `${name}.api.md`), 'utf8')
+}
+
+/** The declarations of the reports so far, without the keyword `export`. */
+const reported = new Set<string>()
+
+/** Leaves out the unexported declarations that an earlier report has, so that a change shows only once. */
+function withoutRepetitions(report: string): string {
+  const isRepeated = (block: string) => block.startsWith('// @') && reported.has(block)
+  const blocks = report.split('\n\n').filter((block) => !isRepeated(block))
+  for (const block of blocks) reported.add(block.replace(/^export /gm, ''))
+  return blocks.join('\n\n')
+}
+
+let changed = false
+for (const { name, module } of ENTRIES) {
+  const report = withoutRepetitions(extractReport(name, module))
+  const path = `docs/reference/api-reports/${name}.api.md`
+  if (existsSync(join(root, path)) && readFileSync(join(root, path), 'utf8') === report) continue
   changed = true
-  console.log(
-    `docs/reference/api-reports/${name}.api.md ${update ? 'was updated' : `differs from dist/api/${name}.api.md`}`,
-  )
+  writeFileSync(update ? join(root, path) : join(WORK_FOLDER, `${name}.api.md`), report)
+  console.log(`${path} ${update ? 'was updated' : `differs from dist/api/${name}.api.md`}`)
 }
 if (changed && !update) {
   console.log('If the API change is intended, run "npm run verify -- --update-api" and describe it in CHANGELOG.md')

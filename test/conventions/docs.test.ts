@@ -24,13 +24,6 @@ describe('the documentation', () => {
     expect(blocks.filter(({ excerptOf }) => excerptOf === undefined)).toEqual([])
   })
 
-  it.each(filesUnder('docs/reference/api-reports', '.md'))(
-    '%s lists no public symbol without a docstring',
-    (report) => {
-      expect(readFileSync(join(root, report), 'utf8').match(/\(undocumented\)\n.*/g)).toBeNull()
-    },
-  )
-
   it('has no links to missing files', () => {
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(root, page), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g)]

@@ -4,6 +4,7 @@
 import { afterAll, beforeAll, describe } from 'vitest'
 import { contentsSuite } from './contents.js'
 import { copiesSuite } from './copies.js'
+import { declarationsSuite } from './declarations.js'
 import { installProjects, projects, removeProjects } from './projects.js'
 import { runtimesSuite } from './runtimes.js'
 import { templatesSuite } from './templates.js'
@@ -17,6 +18,7 @@ describe.each([
   ['installed with npm', projects.npm],
   ["in pnpm's strict layout", projects.pnpm],
 ])('both packages, %s', (_, project) => usageSuite(project))
+describe("the declarations of a user's library", declarationsSuite)
 describe('the templates of holdfast new', templatesSuite)
 describe('two copies of the SDK', copiesSuite)
 describe('the SDK alone', () => runtimesSuite([{ name: 'node', command: 'node --no-addons' }]))

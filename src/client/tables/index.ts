@@ -9,6 +9,8 @@ export { UniqueViolationError } from './errors.js'
 export { table } from './table.js'
 export type {
   IndexDefinition,
+  IndexDefinitions,
+  KeyField,
   MigrateOptions,
   MigrationProgress,
   RowPage,
