@@ -45,7 +45,7 @@ async function openAuth() {
     database: databaseIn(db),
     secondaryStorage: sessionStorageIn(db),
     emailAndPassword: { enabled: true },
-    session: { expiresInMs: SESSION_SECONDS, disableSessionRefresh: true, freshAge: 0 },
+    session: { expiresIn: SESSION_SECONDS, disableSessionRefresh: true, freshAge: 0 },
     rateLimit: { enabled: true, customRules: { '/sign-up/email': TEN_A_MINUTE, '/sign-in/email': TEN_A_MINUTE } },
     user: {
       additionalFields: { tenant: { type: 'string', required: false, input: false } },

@@ -281,6 +281,11 @@ function pageTests(site: Site): void {
     expect((await post('sign-in/email', { email: emailOf('Ann'), password: 'not-her-password' })).status).toBe(401)
   })
 
+  it('keeps a login for 30 days', async () => {
+    const [cookie] = await bob.context().cookies()
+    expect((cookie!.expires - Date.now() / 1_000) / 86_400).toBeCloseTo(30, 0)
+  })
+
   it('takes an edited cookie for no login', async () => {
     const [cookie] = await bob.context().cookies()
     const visit = (value: string) => fetch(lampUrl, { headers: { cookie: `${cookie!.name}=${value}` } })
