@@ -85,6 +85,7 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       expectOnlyOptions('start(workflow, input)', rest, 'id', 'withSignal')
       const { id, withSignal: signal } = rest[0] ?? {}
       expectOnlyOptions('withSignal', [signal], 'name', 'data')
+      if (signal && id === undefined) throw clientError('INVALID_ARGUMENT', 'withSignal needs the option id')
       const fields = signal
         ? { op: 'signalWithStart', name: signal.name, body: { input, data: signal.data } }
         : { op: 'start', body: input }
@@ -147,7 +148,10 @@ function runHandle(context: ClientContext, address: Address): object {
   return {
     workflow: address.type,
     id: address.id,
-    result: ({ signal }: { signal?: AbortSignal } = {}) => ask(context, { op: 'result', ...address }, { signal }),
+    async result(...rest: [{ signal?: AbortSignal }?]) {
+      expectOnlyOptions('result()', rest, 'signal')
+      return ask(context, { op: 'result', ...address }, { signal: rest[0]?.signal })
+    },
     output: (options?: RemoteOutputOptions) => readOutput(context.requests, address, options),
     ...watchMethods(context, { op: 'watchRun', ...address }),
     query: (name: string, ...body: unknown[]) =>

@@ -44,8 +44,12 @@ export function expectOnlyOptions(call: string, rest: readonly unknown[], ...nam
   const isOptions = (value: unknown) =>
     value?.constructor === Object && Object.keys(value).every((name) => names.includes(name))
   if (rest.every((value, at) => value === undefined || (at === 0 && isOptions(value)))) return
+  const [first] = rest
+  const givenNames = names.length > 0 && first?.constructor === Object ? Object.keys(first) : []
+  const unknown = givenNames.find((name) => !names.includes(name))
+  const problem = unknown === undefined ? 'got an extra argument' : `has no option "${unknown}"`
   const options = names.length === 0 ? '' : `; its options are { ${names.join(', ')} }`
-  throw clientError('INVALID_ARGUMENT', `${call} got an extra argument${options}`)
+  throw clientError('INVALID_ARGUMENT', `${call} ${problem}${options}`)
 }
 
 /**

@@ -25,7 +25,7 @@ type Member =
   | ('send' | 'emit' | 'setTimer' | 'cancelTimer' | 'state' | 'names' | 'forEach' | 'live' | 'setInput' | 'info')
   | ('run' | 'call' | 'child' | 'map' | 'optional' | 'catch' | 'compensate' | 'each' | 'withLimit' | 'key')
   | ('step' | 'transaction' | 'continueAsNew' | 'db' | 'app' | 'idempotencyKey')
-  | ('entity' | 'deleteEntity' | 'query' | 'watch' | 'watchEvents' | 'start' | 'invoke' | 'getRun')
+  | ('entity' | 'deleteEntity' | 'query' | 'watch' | 'watchEvents' | 'start' | 'invoke' | 'getRun' | 'result')
   | ('signal' | 'complete' | 'override')
   | ('get' | 'put' | 'delete' | 'expire' | 'check' | 'count' | 'deleteRange' | 'bucket' | 'election')
   | ('scan' | 'scanPage' | 'index' | 'byId' | 'next' | typeof Symbol.asyncIterator)
@@ -158,6 +158,9 @@ const IN_PAGES: readonly Mistake[] = [
     (client) => client.start('greet', 'one', { id: 'a', count: 2 }),
     'its options are { id, withSignal }',
   ],
+  ['start with signal', (client) => client.start('greet', 'one', { signal: {} }), 'has no option "signal"'],
+  ['start without an id', (client) => client.start('greet', 'one', { withSignal: { name: 'go' } }), 'option id'],
+  ['getRun(…).result', (client) => client.getRun('greet', 'a').result({ timeout: 1 }), 'has no option "timeout"'],
   ['getRun(…).signal', (client) => client.getRun('greet', 'a').signal('go', 1, 2), 'signal(name, data) got'],
   ['entity(…).watch', (client) => client.entity('cart', 'a').watch('values', 1, ignore), 'watch([view, ...args]'],
   ['entity(…).live.setInput', (client) => client.entity('room', 'a').live.setInput(1, 2), 'setInput(value) got'],

@@ -2,6 +2,7 @@ import {
   canBeOptions,
   expectArgument,
   expectNoExtraArguments,
+  expectOptionNames,
   expectOptions,
   invalidArgument,
   ONE_VALUE,
@@ -103,6 +104,7 @@ export async function invokeRun(
   options: InvokeOptions = {},
 ): Promise<unknown> {
   if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
+  expectOptionNames(options, ['id', 'timeout', ...Object.keys(RUN_OPTION_TYPES)])
   const { timeout, ...startOptions } = options
   // An invalid timeout must be reported before the run is started.
   resultTimeoutMs(context, { timeout })
