@@ -1,7 +1,8 @@
 // Waiting work must cost disk, and not memory.
-import { expect, it, vi } from 'vitest'
-import { entity, fn, workflow } from '../../../../src/app/index.js'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { entity, fn, graph, task, workflow } from '../../../../src/app/index.js'
 import { Shard } from '../../../../src/app/runtime/owner/shard.js'
+import { ValueStorage } from '../../../../src/app/runtime/storage/values/storage.js'
 import { scenario, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, withHost } from '../workflows/fixtures.js'
 
@@ -77,6 +78,27 @@ it('runs whose tasks wait for a slot leave the memory, and finish once there is 
     expect(evicted).toHaveLength(48)
     recover()
     expect(await Promise.all(runs.map((run) => run.result()))).toEqual(upTo(50))
+  })
+})
+
+it.each([
+  ['a new id', false],
+  ['the id of a run that has ended', true],
+])('a start with %s succeeds although the large values of its graph are slow to store', (_, isReused) => {
+  const count = task('count', (_, text: string) => text.length)
+  const measure = graph('measure', { shards: 1 }, (w, text: string) => w.run(count, text.toUpperCase()))
+  return withHost([measure, count], async ({ app, cluster }) => {
+    const options = { id: 'a', reuseId: 'ifEnded' } as const
+    if (isReused) await app.invoke(measure, '', options)
+    const { store } = ValueStorage.prototype
+    const spy = vi.spyOn(ValueStorage.prototype, 'store')
+    onTestFinished(() => spy.mockRestore())
+    spy.mockImplementation(async function (this: ValueStorage, ...args) {
+      // This outlasts two sweeps of the host's memory.
+      await cluster.clock.sleep(4_100)
+      return store.apply(this, args)
+    })
+    expect(await app.invoke(measure, 'x'.repeat(300_000), options)).toBe(300_000)
   })
 })
 

@@ -129,6 +129,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
   readonly #schemas: RemoteSchemas
   /** The outstanding tasks, by run id and by the number of their step. */
   readonly #tasksByRun = new Map<string, Map<number, TaskAttempt>>()
+  /** How many requests `maybeHold` holds at present, by run id. */
+  readonly #heldRequests = new Map<string, number>()
   #reconciled: Promise<unknown> = Promise.resolve()
   /** The latest monotonic time at which this host is known to have owned the shard. */
   #confirmedAtMs = Number.NEGATIVE_INFINITY
@@ -288,10 +290,30 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    * Returns true if the calls must wait, and then calls `resume` later. They wait while a large input is loaded, while
    * values are moved out of the run to make room, or while a worker parses a signal.
    */
-  maybeHold(activation: Activation, calls: HeldCalls, resume: () => void): boolean {
-    return (
-      this.#schemas.maybeHold(runOf(activation), calls, resume) || this.#values.maybeHold(activation, calls, resume)
-    )
+  maybeHold(activation: Activation, { calls, respond }: HeldCalls, resume: () => void): boolean {
+    const { id } = activation.key
+    const release = () => this.#countHeldRequests(id, -1)
+    const held: HeldCalls = {
+      calls,
+      respond(reply) {
+        release()
+        respond(reply)
+      },
+    }
+    const onReady = () => {
+      release()
+      resume()
+    }
+    const isHeld =
+      this.#schemas.maybeHold(runOf(activation), held, onReady) || this.#values.maybeHold(activation, held, onReady)
+    if (isHeld) this.#countHeldRequests(id, 1)
+    return isHeld
+  }
+
+  #countHeldRequests(id: string, change: 1 | -1): void {
+    const count = (this.#heldRequests.get(id) ?? 0) + change
+    if (count === 0) this.#heldRequests.delete(id)
+    else this.#heldRequests.set(id, count)
   }
 
   /**
@@ -331,6 +353,8 @@ export class RunsDriver implements ShardDriver<Activation>, TaskSource {
    * may wait for a long time, for an event or for a slot. Its queued tasks stay in `#tasksByRun`, and load it again.
    */
   isDormant({ key }: EntityMachine): boolean {
+    // An eviction fails a held request, and its retry would be held for just as long.
+    if (this.#heldRequests.has(key.id)) return false
     const attempts = this.#tasksByRun.get(key.id)?.values() ?? NONE
     return [...attempts].every(({ workers }) => workers.length === 0)
   }
