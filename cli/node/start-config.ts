@@ -145,11 +145,16 @@ export async function readStartSettings(sources: {
 
 /** Lists the variables that have Holdfast's prefix, but that no part of Holdfast uses. */
 export function unknownVariables(env: Environment): string[] {
-  const known = [...settingNames.map(variableOf), ...OTHER_VARIABLES]
-  return Object.keys(env).filter(
-    (name) =>
-      name.startsWith('HOLDFAST_') && env[name] !== undefined && !known.includes(name) && !SERVICE_VARIABLE.test(name),
-  )
+  const isKnown = (name: string) =>
+    settingOf(name) !== undefined || OTHER_VARIABLES.includes(name) || SERVICE_VARIABLE.test(name)
+  return Object.keys(env).filter((name) => name.startsWith('HOLDFAST_') && env[name] !== undefined && !isKnown(name))
+}
+
+/** After the prefix, a variable may also be written in lower case or with dashes, which earlier releases have accepted. */
+function settingOf(variable: string): string | undefined {
+  if (!variable.startsWith('HOLDFAST_')) return undefined
+  const canonical = variable.toUpperCase().replaceAll('-', '_')
+  return settingNames.find((name) => variableOf(name) === canonical)
 }
 
 function resemblesSecuritySetting(variable: string): boolean {
@@ -182,7 +187,9 @@ async function fromFile(path: string): Promise<StartSettings> {
 }
 
 function fromEnvironment(env: Environment): StartSettings {
-  const given = settingNames.map((name) => [name, env[variableOf(name)]]).filter(([, value]) => value !== undefined)
+  const given = Object.entries(env)
+    .map(([variable, value]) => [settingOf(variable), value])
+    .filter(([setting, value]) => setting !== undefined && value !== undefined)
   return check(Object.fromEntries(given), ENVIRONMENT)
 }
 

@@ -63,7 +63,13 @@ describe('settings of start', () => {
     expect(unknownVariables(env)).toEqual(['HOLDFAST_LISEN'])
   })
 
-  it.each(['CERT', 'CERTS_DIR', 'CETRS', 'CRETS', 'CERS', 'certs', 'TLS', 'SSL_KEY', 'SECURE', 'INSECRUE'])(
+  it.each(['HOLDFAST_data_dir', 'HOLDFAST_DATA-DIR'])('%s sets the directory, as it did in 0.6.0', async (name) => {
+    const env = { [name]: 'old' }
+    expect(await readStartSettings({ file: null, env, flags: {} })).toEqual({ 'data-dir': 'old' })
+    expect(unknownVariables(env)).toEqual([])
+  })
+
+  it.each(['CERT', 'CERTS_DIR', 'CETRS', 'CRETS', 'CERS', 'cert', 'TLS', 'SSL_KEY', 'SECURE', 'INSECRUE'])(
     'HOLDFAST_%s is rejected unless the node requires TLS anyway',
     async (name) => {
       const read = (flags: object) => readStartSettings({ file: null, env: { [`HOLDFAST_${name}`]: 'x' }, flags })
