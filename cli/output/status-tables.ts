@@ -1,5 +1,6 @@
 import { clockProblems } from '../../src/client/clock-problems.js'
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
+import { nodeState } from '../../src/client/status.js'
 import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { formatSize } from '../input/size.js'
@@ -22,7 +23,7 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
       node.address,
       node.peerAddress,
       node.pid ?? '-',
-      (node.up ? 'up' : 'unreachable') + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
+      nodeState(node) + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
       node.replicas,
       node.leaders,
       node.softwareVersion ?? '-',
@@ -85,6 +86,16 @@ function placementNote(report: PlacementReport | null): string {
   return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacementState(report)}` : ''
 }
 
+function catchUpNote({ nodes }: ClusterStatus): string {
+  return nodes
+    .map(({ id, catchingUp = [] }) => ({ id, count: catchingUp.length }))
+    .filter(({ count }) => count > 0)
+    .map(
+      ({ id, count }) => `\nNode ${id} is catching up in ${pluralize(count, 'range')}. Do not stop another node yet.`,
+    )
+    .join('')
+}
+
 function replicationNote({ replication, nodes }: ClusterStatus): string {
   if (replication === undefined || replication.underReplicated.length === 0) return ''
   const { factor, underReplicated } = replication
@@ -132,5 +143,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${localityNotes(status, placement)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${catchUpNote(status)}${replicationNote(status)}${localityNotes(status, placement)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
 }

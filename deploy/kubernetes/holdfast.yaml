@@ -36,7 +36,7 @@ spec:
   replicas: 3
   # Readiness requires a majority, so pods must start without waiting for each other. Updates still roll one pod at a time.
   podManagementPolicy: Parallel
-  # Lets a restarted node catch up, and DNS caches expire, before a rolling update stops the next one.
+  # A ready node has caught up. This also lets DNS caches expire before a rolling update stops the next one.
   minReadySeconds: 30
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }

@@ -18,6 +18,11 @@ export interface NodeReport {
   readonly pid: number
   /** Whether the node answered. */
   readonly up: boolean
+  /**
+   * The ids of the ranges in which the node has not caught up since it started. It is not ready until this is empty.
+   * Undefined if it did not answer. A node of 0.6.0 always reports none.
+   */
+  readonly catchingUp?: readonly number[] | undefined
   /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined
   /** The version of Holdfast that the node runs. Undefined if it did not answer. */
@@ -221,6 +226,12 @@ function countHealthyVoters({ members, states }: RangeReport): number {
   return states.filter(({ node, hasState }) => hasState && isVoter(node)).length
 }
 
+/** The state of a node, as the CLI and the console show it. */
+export function nodeState({ up, catchingUp = [] }: NodeReport): 'up' | 'catching up' | 'unreachable' {
+  if (!up) return 'unreachable'
+  return catchingUp.length > 0 ? 'catching up' : 'up'
+}
+
 export function rangeInfo({ descriptor, leader }: Route): RangeInfo {
   const { generation, range, replicas, span } = descriptor
   return {
@@ -275,6 +286,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     peerAddress,
     pid,
     up: status !== null,
+    catchingUp: status?.catchingUp,
     security: status?.security,
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,

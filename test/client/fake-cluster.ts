@@ -92,6 +92,7 @@ export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): No
     transactions: null,
     replicationFactor: 3,
     uptimeMs: 5,
+    catchingUp: [],
     writeBufferBytes: 0,
     walBytes: 0,
   }

@@ -136,11 +136,11 @@ describe('the monitoring server', () => {
 })
 
 test('a node without its disk reserve is not ready, and reports that before other problems', () => {
-  const stats = { diskFull: true, diskExhausted: true, leaderless: [2] } as unknown as StoreStats
+  const stats = { diskFull: true, diskExhausted: true, longLeaderless: [2], catchingUp: [] } as unknown as StoreStats
   const readiness = (overrides: Partial<Parameters<typeof readinessOf>[0]>) =>
     readinessOf({ phase: 'running', isMember: true, stats, ...overrides })
   expect(readiness({})).toEqual({ ready: false, reason: 'disk full' })
-  expect(readiness({ stats: { ...stats, diskExhausted: false, leaderless: [] } })).toEqual({ ready: true })
+  expect(readiness({ stats: { ...stats, diskExhausted: false, longLeaderless: [] } })).toEqual({ ready: true })
   expect(readiness({ phase: 'draining' })).toEqual({ ready: false, reason: 'draining' })
   expect(readiness({ phase: 'starting' })).toEqual({ ready: false, reason: 'starting' })
   expect(readiness({ stats: { ...stats, replicas: 0 } })).toEqual({ ready: false, reason: 'no replicas' })

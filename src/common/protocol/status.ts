@@ -71,6 +71,8 @@ export interface NodeStatus {
   readonly node: NodeInfo
   readonly nodes: readonly NodeInfo[]
   readonly replicas: readonly ReplicaStatus[]
+  /** The ranges in which the node has not caught up since it started. */
+  readonly catchingUp: readonly RangeId[]
   /** Milliseconds since this process started serving. */
   readonly uptimeMs: number
   readonly writeBufferBytes: number

@@ -73,6 +73,7 @@ const TONES = {
     'suspect',
     'draining',
     'decommissioning',
+    'catching up',
   ],
   bad: [
     'stuck',

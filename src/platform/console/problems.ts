@@ -129,6 +129,17 @@ export function clusterItems({ nodes, ranges, replication }: ClusterStatus): Att
       cause: withCode(`Start it again. If it is lost, run \`holdfast node decommission ${id}\`.`),
       repair: { label: 'Show the node', url: urlOf(PATHS.node, { id }) },
     }))
+  for (const { id, address, catchingUp = [] } of nodes) {
+    if (catchingUp.length === 0) continue
+    const { title, cause } = rangesItem(catchingUp, 'behind', 'do not stop another node yet.')
+    items.push({
+      tone: 'warn',
+      title: `Node ${id} is catching up, with ${title}`,
+      place: address,
+      cause,
+      repair: { label: 'Show the node', url: urlOf(PATHS.node, { id }) },
+    })
+  }
   const leaderless = ranges.filter(({ leader }) => leader === null).map(({ id }) => id)
   if (leaderless.length > 0) {
     const advice = 'no reads or writes until a majority of the replicas is up.'

@@ -16,7 +16,7 @@ import type { Readiness } from './readiness.js'
 const CONNECTIONS_MAX = 128
 const REQUEST_MS_MAX = 5_000
 const HEADER_BYTES_MAX = 8 * 1024
-/** The response of /readyz lists at most this many leaderless ranges. */
+/** The response of /readyz lists at most this many ranges. */
 const READY_RANGES_MAX = 100
 
 export interface MonitoringSource {

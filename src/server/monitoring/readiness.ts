@@ -4,7 +4,7 @@ import type { StoreStats } from '../../store/replicas/loop/stats.js'
 /** The lifecycle of a node: `starting` until `startNode` returns, and `draining` while it shuts down. */
 export type NodePhase = 'starting' | 'running' | 'draining'
 
-/** The response of /readyz: whether this node should receive traffic and, if not, why. */
+/** The response of /readyz: whether this node can do its part in its ranges and, if not, why. */
 export type Readiness =
   | { readonly ready: true }
   | {
@@ -16,6 +16,7 @@ export type Readiness =
         | 'no replicas'
         | 'disk full'
         | 'ranges without a known leader'
+        | 'catching up'
       readonly ranges?: readonly RangeId[]
     }
 
@@ -31,12 +32,14 @@ export function readinessOf(node: {
   if (node.phase === 'draining') return { ready: false, reason: 'draining' }
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
   if (node.phase === 'starting' || node.stats === null) return { ready: false, reason: 'starting' }
-  const { replicas, diskExhausted, leaderless } = node.stats
+  const { replicas, diskExhausted, longLeaderless, catchingUp } = node.stats
   // Every member gets a replica of the meta range, the index of all ranges. A node that has just joined cannot route
   // requests until that replica arrives.
   if (replicas === 0) return { ready: false, reason: 'no replicas' }
   // A node that only rejects puts stays ready, or a load balancer would block the deletes that free its disk.
   if (diskExhausted) return { ready: false, reason: 'disk full' }
-  if (leaderless.length > 0) return { ready: false, reason: 'ranges without a known leader', ranges: leaderless }
+  if (longLeaderless.length > 0)
+    return { ready: false, reason: 'ranges without a known leader', ranges: longLeaderless }
+  if (catchingUp.length > 0) return { ready: false, reason: 'catching up', ranges: catchingUp }
   return { ready: true }
 }

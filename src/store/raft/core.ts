@@ -90,6 +90,8 @@ export class RaftCore {
   #applied: LogIndex
   /** Every replica of the range, not just a quorum, is known to have the log on disk up to this index. */
   #allPersisted: LogIndex
+  /** The first commit index that this replica learned from the leader of `term`. See `hasCaughtUp`. */
+  #catchUpTarget: { readonly term: Term; readonly index: LogIndex } | null = null
 
   constructor(config: RaftConfig, initial: InitialState, reader: LogReader, ports: RaftPorts) {
     assert(config.electionTicksMin > config.heartbeatTicks, 'electionTicksMin must exceed heartbeatTicks')
@@ -156,6 +158,14 @@ export class RaftCore {
 
   get allPersisted(): LogIndex {
     return this.#allPersisted
+  }
+
+  /**
+   * Whether this replica has applied the log up to a commit index that its leader had after the replica started. The
+   * target does not move with later writes, so steady load cannot keep this false. Once true, it stays true.
+   */
+  get hasCaughtUp(): boolean {
+    return this.#catchUpTarget !== null && this.#applied >= this.#catchUpTarget.index
   }
 
   get leader(): ReplicaId | null {
@@ -375,6 +385,16 @@ export class RaftCore {
     if (index <= this.#allPersisted || index > this.writes.persistedIndex) return
     this.#allPersisted = index
     this.releaseLogMemory()
+  }
+
+  /**
+   * Sets the index for `hasCaughtUp`, once per term. Appends and snapshots tell it. Heartbeats do not, because their
+   * commit index is capped at what this replica has. A leader probes every restarted peer with an append, even in a
+   * quiescent range (`Progress.observeIncarnation`).
+   */
+  learnCatchUpTarget(index: LogIndex): void {
+    if (this.#catchUpTarget?.term === this.#term || this.hasCaughtUp) return
+    this.#catchUpTarget = { term: this.#term, index }
   }
 
   /** Appends entries from the leader, overwriting any existing entries from the first one's index on. */

@@ -10,6 +10,7 @@ import type { Append, Entry, Heartbeat } from './types.js'
 export function onAppend(core: RaftCore, message: Append): void {
   assert(message.term === core.term, 'append is not from the current term', message.term, core.term)
   core.follow(message.from)
+  core.learnCatchUpTarget(message.commit)
   if (core.isUninitialized || !matches(core, message)) {
     reject(core, message)
     return

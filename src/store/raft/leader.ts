@@ -40,6 +40,7 @@ export function becomeLeader(core: RaftCore): void {
     quiesceOffer: null,
   }
   core.state = leader
+  core.learnCatchUpTarget(leader.noopIndex)
   syncProgressWithConfiguration(core, leader)
   appendAsLeader(core, leader, { kind: 'noop', timestamp: core.nextTimestamp(), payload: NO_PAYLOAD })
   if (core.assistedVoter !== null) transferLeadership(core, leader, core.assistedVoter)

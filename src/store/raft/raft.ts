@@ -106,6 +106,11 @@ export class Raft {
     return this.#core.allPersisted
   }
 
+  /** Whether this replica has applied the log up to a commit index that its leader had after the replica started. */
+  get hasCaughtUp(): boolean {
+    return this.#core.hasCaughtUp
+  }
+
   /**
    * Whether this replica is the leader and has committed an entry of its own term. It must also apply that entry before
    * serving reads.

@@ -33,6 +33,7 @@ export function restore(core: RaftCore, point: SnapshotPoint): boolean {
   }
   core.configurations.restore(index, configuration)
   if (index > core.commit) core.commitTo(index)
+  core.learnCatchUpTarget(index)
   core.appliedTo(index)
   core.eligibility = { ...core.eligibility, needsSnapshot: false }
   if (core.leader !== null) core.outbox.acknowledge(core.leader, core.commit)

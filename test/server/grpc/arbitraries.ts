@@ -234,6 +234,7 @@ const status = record<NodeStatus>({
   cluster,
   node,
   nodes: listOf(node),
+  catchingUp: listOf(branded(id)),
   replicas: listOf(
     record({
       descriptor,

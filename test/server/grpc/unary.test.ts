@@ -181,6 +181,7 @@ describe('a client generated from the .proto', () => {
       node: NODE,
       nodes: [NODE],
       replicas: [],
+      catchingUp: [],
       softwareVersion: null,
       diskFreeBytes: null,
       requests: null,

@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
 import type { Holdfast, PlacementReport } from '../../../src/client/index.js'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
+import { readinessOf } from '../../../src/server/monitoring/readiness.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 
@@ -31,6 +32,16 @@ export class PlacementFixture {
 
   untilBalanced = () => this.until(({ balanced }) => balanced)
   untilDecommissioned = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.membership === 'decommissioned')
+
+  /** What the node's /readyz would answer. */
+  readiness = (node: number) => {
+    const { store, isServing } = this.cluster.node(node)
+    return readinessOf({ phase: 'running', isMember: true, stats: isServing ? store!.stats() : null })
+  }
+
+  untilReady = async (node: number) => {
+    while (!this.readiness(node).ready) await this.sleep(1)
+  }
 
   blockLink = (from: number, to: number) => this.cluster.network.block(`node ${from}`, `node ${to}`)
   replica = (node: number, range: number) => this.cluster.node(node).store!.replica(range as RangeId)

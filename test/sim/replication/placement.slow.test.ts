@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { PlacementReport } from '../../../src/client/index.js'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
-import { readinessOf } from '../../../src/server/monitoring/readiness.js'
 import { rangeOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/testing/simulator/storage-ids.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
@@ -103,10 +102,11 @@ describe('decommission', () => {
     }))
 
   it('makes the node report not ready, even after a restart, until it is recommissioned', () =>
-    withPlacementFixture({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, untilDecommissioned, sleep }) => {
+    withPlacementFixture({ ranges: 1, nodes: 4, replicas: 3 }, async (fixture) => {
+      const { db, cluster, untilDecommissioned, sleep } = fixture
       const readiness = async () => {
         await sleep(15_000)
-        return readinessOf({ phase: 'running', isMember: true, stats: cluster.node(1).store!.stats() })
+        return fixture.readiness(1)
       }
       await db.cluster.decommission(1)
       await untilDecommissioned(1)

@@ -2,7 +2,7 @@ import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
 import { listOfIntactApps } from '../../../app/runtime/base/row-shapes.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'
-import type { NodeReport, RangeReport } from '../../../client/status.js'
+import { type NodeReport, nodeState, type RangeReport } from '../../../client/status.js'
 import { charts, nodeCharts } from '../charts.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
@@ -43,7 +43,7 @@ export async function clusterPage(request: ConsoleRequest): Promise<Page> {
 export function nodesTable(nodes: readonly NodeReport[]): Html {
   const rows = nodes.map((node) => [
     nodeLink(node.id),
-    badge(node.up ? 'up' : 'unreachable'),
+    badge(nodeState(node)),
     node.address,
     count(node.replicas),
     count(node.leaders),
@@ -113,7 +113,7 @@ export async function nodePage(request: ConsoleRequest): Promise<Page> {
     section('Replicas', table(['Range', 'Start', 'End', 'Role', 'Term', 'Applied index', 'Entries behind'], rows)),
     to < own.length && html`<p>${link(PATHS.node, { id, from: to }, 'More replicas')}</p>`,
   ]
-  return { title: `Node ${id}`, status: node.up ? 'up' : 'unreachable', trail: [link('/cluster', {}, 'Cluster')], body }
+  return { title: `Node ${id}`, status: nodeState(node), trail: [link('/cluster', {}, 'Cluster')], body }
 }
 
 function boundsOf({ start, end }: RangeReport): Content[] {

@@ -14,6 +14,10 @@ export interface StoreStats {
   readonly leaders: number
   /** Ranges with a replica here whose leader this node does not know. */
   readonly leaderless: readonly RangeId[]
+  /** Those of `leaderless` that have been so for longer than a split or a leadership transfer explains. */
+  readonly longLeaderless: readonly RangeId[]
+  /** The ranges in which this node has not caught up since it started. See `CatchUp`. */
+  readonly catchingUp: readonly RangeId[]
   /** The number of commands that are queued, or proposed but not yet applied. */
   readonly proposals: number
   readonly proposalBytes: number
@@ -56,6 +60,7 @@ export interface StoreStats {
 /** Collects the node's current stats for its metrics and health checks. */
 export function storeStats(deps: {
   readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
+  readonly catchingUp: readonly RangeId[]
   readonly coldReads: number
   readonly transactions: TransactionStatus
   readonly lockWaiters: number
@@ -71,6 +76,7 @@ export function storeStats(deps: {
   return {
     ...deps.replicas.counters.totals(),
     replicas: deps.replicas.size,
+    catchingUp: deps.catchingUp,
     coldReads: deps.coldReads,
     frames: deps.frames,
     transactions: deps.transactions,
@@ -95,6 +101,7 @@ export function nodeStatus(deps: {
   readonly self: NodeInfo
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
+  readonly catchingUp: readonly RangeId[]
   readonly uptimeMs: number
   readonly clocks: NodeStatus['clocks']
   readonly transactions: TransactionStatus
@@ -112,6 +119,7 @@ export function nodeStatus(deps: {
     node,
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
+    catchingUp: deps.catchingUp,
     uptimeMs,
     clocks: deps.clocks,
     transactions: deps.transactions,

@@ -14,6 +14,7 @@ import { failure } from '../base/replies.js'
 import { LogTime } from '../base/time/log-time.js'
 import { JobScheduler } from '../base/time/scheduler.js'
 import { Ticker } from '../base/time/ticker.js'
+import { CatchUp } from '../node/catch-up.js'
 import { DiskSpace } from '../node/disk-space.js'
 import { KnownNodes } from '../node/index/known-nodes.js'
 import { MetaIndex } from '../node/index/meta-index.js'
@@ -62,6 +63,7 @@ export class StoreComponents {
   readonly index = new MetaIndex()
   readonly outbox = new StoreOutbox()
   readonly scheduler = new JobScheduler()
+  readonly catchUp: CatchUp
   readonly nodes: KnownNodes
   readonly writer: WalWriter
   readonly ticker: Ticker
@@ -102,6 +104,7 @@ export class StoreComponents {
       wake()
     }
     this.#startedMs = monotonicMs()
+    this.catchUp = new CatchUp({ self: options.self.node, replicas, index })
     this.busy = new BusyMeter({ monotonicMs, busyMs: options.busyMs })
     this.throttle = new SnapshotThrottle({
       limits,
@@ -282,6 +285,7 @@ export class StoreComponents {
     const { followerReads, watches, transfers, resolver, lockWaits } = this
     const { clock } = this.#options
     scheduler.register({ everyTicks: PERIOD_TICKS, run: () => recent.startPeriod() })
+    scheduler.register({ everyTicks: PERIOD_TICKS, run: () => this.catchUp.poll() })
     scheduler.register({
       hasWork: (tick) => nodeHeartbeats.isDue(tick),
       // On an overloaded node ticks fall behind, so a peer can be silent for too long before the tick count shows it.
@@ -400,6 +404,7 @@ export class StoreComponents {
       ...this.#options,
       nodes: this.nodes.all,
       replicas: this.replicas.values(),
+      catchingUp: this.catchUp.pendingRanges(),
       uptimeMs,
       clocks: this.time.clocks,
       transactions: this.transactions.status,

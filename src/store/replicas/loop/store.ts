@@ -458,6 +458,7 @@ export class Store {
       diskSpace: this.#components.diskSpace,
       diskFreeBytes: this.#options.disk.freeBytes,
       replicas,
+      catchingUp: this.#components.catchUp.pendingRanges(),
       coldReads: requests.coldReads,
       transactions: this.#components.transactions.status,
       lockWaiters: this.#components.lockWaits.waiting,

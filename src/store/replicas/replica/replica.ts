@@ -68,6 +68,8 @@ export class Replica implements WalClient, Schedulable {
   #firstCorruptIndex: LogIndex | null = null
   /** The tick up to which the Raft core's clock was advanced. */
   #syncedTick: number
+  /** The tick at which the replica was created or lost its leader. Null while it knows one. */
+  #leaderlessSinceTick: number | null
 
   constructor(host: ReplicaHost<Replica>, deps: ReplicaInit) {
     this.#host = host
@@ -85,6 +87,7 @@ export class Replica implements WalClient, Schedulable {
     this.#checkpoints = new Checkpoints(deps)
     this.#isBeingRepaired = deps.isRepairable
     this.#syncedTick = host.tick()
+    this.#leaderlessSinceTick = host.tick()
     this.#updateEligibility()
   }
 
@@ -193,6 +196,12 @@ export class Replica implements WalClient, Schedulable {
     return this.raft.leader === null ? null : this.nodeOf(this.raft.leader)
   }
 
+  /** Whether the replica has known no leader for an election timeout. A split or a leadership transfer takes less. */
+  get isLongLeaderless(): boolean {
+    const since = this.#leaderlessSinceTick
+    return since !== null && this.#host.tick() - since >= this.#host.limits.electionTicksMin
+  }
+
   nodeOf(replica: ReplicaId): NodeId | null {
     return this.addressBook.nodeOf(replica)
   }
@@ -277,9 +286,15 @@ export class Replica implements WalClient, Schedulable {
   handleReady(ready: Ready): void {
     for (const message of ready.sendNow) this.#host.send(this, message)
     for (const { context, index } of ready.reads) this.reads.confirm(context, index)
-    if (ready.leadership !== null) this.#host.onLeadership(this)
+    if (ready.leadership !== null) this.#onLeadership()
     this.#checkpoints.onAppended(ready.entries)
     if (ready.snapshots.length > 0) this.#host.onSnapshotsNeeded(this, ready.snapshots)
+  }
+
+  #onLeadership(): void {
+    if (this.raft.leader === null) this.#leaderlessSinceTick ??= this.#host.tick()
+    else this.#leaderlessSinceTick = null
+    this.#host.onLeadership(this)
   }
 
   waitsFor({ sendAfterPersist, restored, entries, mustSync }: Ready): boolean {

@@ -46,10 +46,12 @@ export class ReplicaCounters {
   }
 
   totals() {
+    const leaderless = [...this.#leaderless].sort((a, b) => a.range - b.range)
     const totals = {
       leaders: this.#leaders,
       quiescent: this.#quiescent,
-      leaderless: Array.from(this.#leaderless, ({ range }) => range).sort((a, b) => a - b),
+      leaderless: leaderless.map(({ range }) => range),
+      longLeaderless: leaderless.filter(({ isLongLeaderless }) => isLongLeaderless).map(({ range }) => range),
       proposals: 0,
       proposalBytes: 0,
       reads: 0,
