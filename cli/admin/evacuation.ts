@@ -10,11 +10,21 @@ import { formatSize } from '../input/size.js'
 import { placementReports } from '../output/placement-reports.js'
 import { type Terminal, writeResult } from '../output/terminal.js'
 
+interface EvacuationOptions extends ClusterOptions {
+  readonly cancel?: true
+  readonly wait: boolean
+  /** Only `node drain` has this. */
+  readonly force?: true
+}
+
 /** An operation that moves work off a node. `node drain` and `node decommission` differ only in these fields. */
 interface Evacuation {
   readonly verb: 'drain' | 'decommission'
   /** The node's membership while the operation is in progress. */
   readonly membership: NodeMembership
+  start(db: Holdfast, node: number, options: EvacuationOptions): Promise<void>
+  /** Throws if the node must not be stopped, although nothing remains on it. */
+  checkStoppable?(db: Holdfast, node: number, options: EvacuationOptions): Promise<void>
   /** Describes what is still on the node. Returns null once the operation is complete. */
   remaining(node: NodePlacement): string | null
   /** Completes the sentence "node 3 …". */
@@ -24,6 +34,9 @@ interface Evacuation {
 export const DRAIN: Evacuation = {
   verb: 'drain',
   membership: 'draining',
+  start: (db, node, { force }) => db.cluster.drain(node, { force }),
+  // Another node may have failed while the leaderships were moving.
+  checkStoppable: (db, node, { force }) => db.cluster.drain(node, { force }),
   remaining: ({ leaders }) => (leaders === 0 ? null : `${pluralize(leaders, 'leadership')} left to transfer`),
   successMessage: 'is drained and leads no range',
 }
@@ -31,6 +44,7 @@ export const DRAIN: Evacuation = {
 export const DECOMMISSION: Evacuation = {
   verb: 'decommission',
   membership: 'decommissioning',
+  start: (db, node) => db.cluster.decommission(node),
   remaining({ membership, replicas, bytes }) {
     if (membership === 'decommissioned') return null
     return replicas === 0
@@ -47,13 +61,19 @@ export function withEvacuation(context: Context, evacuation: Evacuation, command
     .argument('<node>', 'the node id, from `holdfast node list`', integer({ min: 1, max: 2 ** 32 - 1 }))
     .option('--cancel', 'return the node to normal service')
     .option('--no-wait', 'return immediately; the operation continues, as it does after Ctrl-C')
-    .action(async (node: number, options: ClusterOptions & { cancel?: true; wait: boolean }) => {
+    .action(async (node: number, options: EvacuationOptions) => {
       const waits = options.wait && !options.cancel
       const membership = await withCluster(context, options, async (db) => {
-        if (options.cancel) await checkCancelMatches(evacuation, db, node)
-        await db.cluster[options.cancel ? 'recommission' : evacuation.verb](node)
-        if (waits) return waitUntilEvacuated(evacuation, db, terminal, node)
-        return options.cancel ? 'active' : evacuation.membership
+        if (options.cancel) {
+          await checkCancelMatches(evacuation, db, node)
+          await db.cluster.recommission(node)
+          return 'active'
+        }
+        await evacuation.start(db, node, options)
+        if (!waits) return evacuation.membership
+        const reached = await waitUntilEvacuated(evacuation, db, terminal, node)
+        await evacuation.checkStoppable?.(db, node, options)
+        return reached
       })
       const text = `node ${node} ${waits ? evacuation.successMessage : `is ${membership}`}`
       await writeResult(terminal, options, { node, membership }, text)

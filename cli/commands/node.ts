@@ -36,10 +36,13 @@ function drainCommand(context: Context): Command {
   const command = clusterCommand('drain', {
     summary: 'transfer all leaderships away from a node, which keeps its replicas',
     details: `
-The node stays drained until --cancel, even across restarts. A simple restart needs no drain,
-because a node transfers its leaderships when it shuts down.`,
+Exit code 0 means that the node can be stopped. The command refuses unless each of the node's ranges
+keeps a majority of other voters that are up, not drained and not catching up.
+
+The node stays drained until --cancel, even across restarts. A simple restart in a healthy cluster
+needs no drain, because a node transfers its leaderships when it shuts down.`,
     examples: ['holdfast node drain 2', 'holdfast node drain 2 --cancel'],
-  })
+  }).option('--force', 'drain even if stopping the node loses a majority, as it does in a cluster of two')
   return withEvacuation(context, DRAIN, command)
 }
 

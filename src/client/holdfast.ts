@@ -24,6 +24,7 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { expectNoTableKey } from './data/table-keys.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from './data/writes.js'
+import { drainIfSafe } from './drain.js'
 import { RawConditionError } from './errors.js'
 import { tryLock, waitForLock } from './locks/acquire.js'
 import { ElectionClient } from './locks/election.js'
@@ -51,6 +52,7 @@ import type {
   ClusterSettings,
   CountOptions,
   DeleteOptions,
+  DrainOptions,
   Entry,
   ExpireOptions,
   Holdfast,
@@ -129,8 +131,12 @@ class ClusterClient implements ClusterApi {
     )
   }
 
-  drain(node: number, options: CallOptions = {}): Promise<void> {
-    return this.#setMembership(node, 'draining', options)
+  async drain(node: number, options: DrainOptions = {}): Promise<void> {
+    checkOptions('drain', options)
+    expectArgument('the node', node, 'a positive integer')
+    expectArgument('force', options.force, 'true or false or undefined')
+    if (options.force) await this.#core.configure({ node: { id: node, membership: 'draining' } }, options)
+    else await drainIfSafe(this.#core, node, options)
   }
 
   decommission(node: number, options: CallOptions = {}): Promise<void> {

@@ -268,6 +268,19 @@ export interface PlacementOptions extends CallOptions {
 }
 
 /**
+ * Options of {@link ClusterApi.drain}.
+ * @inline
+ */
+export interface DrainOptions extends CallOptions {
+  /**
+   * Drains the node even if stopping it would cost a range its majority. A cluster of two nodes always needs this.
+   *
+   * @defaultValue false
+   */
+  readonly force?: boolean | undefined
+}
+
+/**
  * Cluster administration, available as `db.cluster`.
  *
  * `placement`, `explain`, `configure`, `drain`, `decommission` and `recommission` are served by the allocator on the
@@ -326,12 +339,14 @@ export interface ClusterApi {
   finalizeUpgrade(options?: CallOptions): Promise<void>
   /**
    * Keeps all leaderships off a node, across restarts, until `recommission` is called. Resolves once the request is
-   * stored; `placement` shows the progress.
+   * stored; `placement` shows the progress. Calling it again checks again that the node can be stopped. The timeout
+   * applies to each of its requests.
    *
-   * @throws HoldfastError `FAILED_PRECONDITION` if a range has no other voter that could lead. `NOT_FOUND` if the
-   * node does not exist.
+   * @throws HoldfastError `FAILED_PRECONDITION` unless each of the node's ranges keeps a majority of other voters that
+   * are up, not drained and not catching up; the message lists the ranges. Even with `force`, it is thrown if a range has
+   * no other voter that could lead. `NOT_FOUND` if the node does not exist.
    */
-  drain(node: number, options?: CallOptions): Promise<void>
+  drain(node: number, options?: DrainOptions): Promise<void>
   /**
    * Moves all replicas off a node, which may be down. Resolves once the request is stored. Shut the node down when
    * `placement` shows its membership as `'decommissioned'`.

@@ -160,7 +160,7 @@ const methods: Record<string, () => CallCase> = {
   placement: () => clientCase('placement', [{ ...callOptions, dryRun: true }]),
   explain: () => clientCase('explain', [2, callOptions]),
   configure: () => clientCase('configure', [{ replicas: 3, deadAfter: 10_000, paused: false }, callOptions]),
-  drain: () => clientCase('drain', [2, callOptions]),
+  drain: () => clientCase('drain', [2, { ...callOptions, force: true }]),
   decommission: () => clientCase('decommission', [2, callOptions]),
   recommission: () => clientCase('recommission', [2, callOptions]),
   planRecovery: () => clientCase('planRecovery', [callOptions]),

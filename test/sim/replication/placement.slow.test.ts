@@ -340,8 +340,8 @@ describe('leaderships', () => {
         4, 4, 4,
       ])
       expect([1, 2, 3, 4].map((range) => cluster.leaderOf(range))).not.toContain(1)
-      await db.cluster.drain(2)
-      await expect(db.cluster.drain(3)).rejects.toThrow('no other voter could lead')
+      await db.cluster.drain(2, { force: true })
+      await expect(db.cluster.drain(3, { force: true })).rejects.toThrow('no other voter could lead')
     }))
 
   it('stay where an operator transferred them, and are balanced otherwise', () =>

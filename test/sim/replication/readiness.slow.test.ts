@@ -2,21 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { statusSummary } from '../../../cli/output/status-tables.js'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { clusterItems } from '../../../src/platform/console/problems.js'
+import { RANGES, SLOW_APPENDS, SLOW_SNAPSHOTS, underLoad, writeBacklog } from './backlog.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
-
-const RANGES = 4
-/** With these limits, a node needs seconds for what `writeBacklog` has written. */
-const SLOW_SNAPSHOTS = {
-  snapshotBytesPerSecondMax: 64 * 1_024,
-  logRetainedForFollowersBytes: 1_024,
-  stateSyncEveryBytes: 16 * 1_024,
-}
-const SLOW_APPENDS = { appendBytesMax: 1_024, appendMessagesInFlightMax: 1, logRetainedForFollowersBytes: 2 ** 30 }
-
-async function writeBacklog({ db }: PlacementFixture): Promise<void> {
-  for (let round = 0; round < 40; round++)
-    await Promise.all(rangeKeys(RANGES).map((key) => db.put(`${key}/${round}`, new Uint8Array(2_000))))
-}
 
 /** The highest commit index of each range. */
 function commitIndexes({ cluster }: PlacementFixture): Map<RangeId, number> {
@@ -32,17 +19,6 @@ function rangesBehind({ replica }: PlacementFixture, node: number, commits: Map<
   return [...commits]
     .filter(([range, commit]) => (replica(node, range)?.applied ?? -1) < commit)
     .map(([range]) => range)
-}
-
-/** Runs `body` while four callers write without a pause. */
-async function underLoad({ db }: PlacementFixture, body: () => Promise<void>): Promise<void> {
-  let isRunning = true
-  const callers = rangeKeys(RANGES).map(async (key) => {
-    for (let n = 0; isRunning; n++) await db.put(key, n)
-  })
-  await body()
-  isRunning = false
-  await Promise.all(callers)
 }
 
 describe('a restarted node is ready only once it has what it missed', () => {
