@@ -65,10 +65,17 @@ function awaitsSnapshot({ states }: ClusterStatus['ranges'][number], node: numbe
 const NO_MAJORITY =
   '\nA range has no majority among the nodes that answered within 2 s. Check again from another machine, and start those that are down.\nOnly if their data is permanently lost, see `holdfast recovery --help`.'
 
-function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][number]): boolean {
+/** A leader does not prove a majority, because it takes a moment to notice that it has lost its followers. */
+function lacksMajority({ members, states }: ClusterStatus['ranges'][number]): boolean {
   const voters = members.filter(({ role }) => role !== 'learner')
   const present = voters.filter(({ node }) => states.some((state) => state.node === node))
-  return leader === null && voters.length > 0 && 2 * present.length <= voters.length
+  return voters.length > 0 && 2 * present.length <= voters.length
+}
+
+/** Whether all keys are served. A split or an election can cause 'no leader' for a moment. */
+export function availabilityOf(status: ClusterStatus): 'available' | 'no leader' | 'no majority' {
+  if (status.ranges.some(lacksMajority)) return 'no majority'
+  return lacksRanges(status) || status.ranges.some(({ leader }) => leader === null) ? 'no leader' : 'available'
 }
 
 const MERGING_LISTED_MAX = 10

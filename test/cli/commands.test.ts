@@ -291,9 +291,17 @@ describe('cluster commands', () => {
   it('status says in one line what is wrong', async () => {
     cli.cluster.nodes = [...cli.cluster.nodes, { ...cli.cluster.nodes[0]!, id: 2, up: false }]
     cli.cluster.leader = null
-    const { out } = await cli.run(['status'])
+    const { exit, out } = await cli.run(['status'])
+    expect(exit).toBe(3)
     expect(out).toContain('cluster c0ffee: 1 of 2 nodes are up, 0 of 2 ranges have a leader')
     expect(out).toMatch(/^2 +127\.0\.0\.1:7400 .*unreachable/m)
+  })
+
+  it('status exits with 0 if a range lacks its leader only for a moment', async () => {
+    cli.cluster.leader = null
+    vi.spyOn(cli.cluster, 'status').mockResolvedValueOnce(await cli.cluster.status())
+    cli.cluster.leader = 1
+    expect((await cli.run(['status'])).exit).toBe(0)
   })
 
   it('range split splits a range at a key', async () => {
