@@ -1,6 +1,9 @@
-// npm run jepsen -- rolling-restart [--rounds N]
+// npm run jepsen -- rolling-restart [--rounds N] [--missed-mb N] [--from COMMIT] [--to COMMIT]
+import { buildCommit, THIS_BUILD } from '../cluster/builds.js'
 import { runCommand } from '../runner/command.js'
 import { RollingRestart } from '../runs/rolling-restart.js'
+
+const CALL_TIMEOUT_MS = 5_000
 
 await runCommand(
   {
@@ -11,12 +14,22 @@ await runCommand(
       callers: { value: 64, min: 1, max: 4_096, about: 'concurrent calls, half of them reads' },
       'think-ms': { value: 5, min: 0, max: 10_000, about: 'pause of a caller between two calls' },
       'max-latency-ms': { value: 500, min: 1, max: 60_000, about: 'longest time a call may take' },
+      'missed-mb': { value: 0, min: 0, max: 10_000, about: 'megabytes that the first node of each round misses' },
+      from: { value: '', about: 'the commit that creates the cluster, instead of this checkout' },
+      to: { value: '', about: 'the commit that restarted nodes run, instead of this checkout' },
     },
-    secondsMax: ({ rounds }) => 120 + rounds * 180,
+    secondsMax: ({ rounds, 'missed-mb': missedMb }) => 600 + rounds * (180 + missedMb),
   },
-  async ({ rounds, callers, 'think-ms': thinkMs, 'max-latency-ms': latencyMsMax }, scope) => {
-    const run = await RollingRestart.create({ scope, callers, thinkMs, timeoutMs: 5_000 })
-    for (let round = 1; round <= rounds; round++) await run.round()
+  async (settings, scope) => {
+    const { rounds, callers, 'think-ms': thinkMs, 'max-latency-ms': latencyMsMax, 'missed-mb': missedMb } = settings
+    const buildOf = async (commit: string) => (commit === '' ? THIS_BUILD : buildCommit(commit, scope))
+    const from = await buildOf(settings.from)
+    const build = await buildOf(settings.to)
+    const run = await RollingRestart.create({ scope, callers, thinkMs, timeoutMs: CALL_TIMEOUT_MS, build: from })
+    for (let round = 1; round <= rounds; round++) {
+      if (missedMb === 0) await run.round(build)
+      else await run.roundWithBacklog({ build, missedBytes: missedMb * 1e6, downMs: 2 * CALL_TIMEOUT_MS })
+    }
     return run.finish(latencyMsMax)
   },
 )

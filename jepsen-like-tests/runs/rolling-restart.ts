@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import Table from 'cli-table3'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { CallLoops, valueFor } from '../clients/ledger.js'
@@ -9,6 +10,8 @@ import type { Scope } from '../runner/command.js'
 const KEYS = 10_000
 const VALUE_BYTES = 256
 const FAILURES_SHOWN_MAX = 10
+const BACKLOG_VALUE_BYTES = 100_000
+const BACKLOG_TIMEOUT_MS = 60_000
 
 /** Client latency during one period. */
 class LatencyStats {
@@ -84,11 +87,30 @@ export class RollingRestart {
     return run
   }
 
-  /** Restarts every node once. */
-  async round(): Promise<void> {
+  /** Restarts every node once, with `build` if it is given. */
+  async round(build?: Build): Promise<void> {
     for (const node of this.cluster.nodes) {
-      await this.restart(node)
+      await this.restart(node, build)
       await pause(1_000)
+    }
+  }
+
+  /**
+   * Restarts every node once, and writes `missedBytes` while the first is down. Each further node stops as soon as the
+   * one before it is ready, and stays down for `downMs`. So calls stall if that readiness was premature.
+   */
+  async roundWithBacklog(options: { build: Build; missedBytes: number; downMs: number }): Promise<void> {
+    const { build, missedBytes, downMs } = options
+    const [first, ...others] = this.cluster.nodes
+    await this.restart(first!, build, () => this.#writeBacklog(missedBytes))
+    for (const node of others) await this.restart(node, build, () => pause(downMs))
+  }
+
+  /** Spreads incompressible values over all ranges. */
+  async #writeBacklog(bytes: number): Promise<void> {
+    for (let n = 0; n * BACKLOG_VALUE_BYTES < bytes; n++) {
+      const key = `${keyAt((n * 104_729) % KEYS)}/backlog/${n}`
+      await this.db.put(key, randomBytes(BACKLOG_VALUE_BYTES), { timeout: BACKLOG_TIMEOUT_MS })
     }
   }
 
@@ -115,8 +137,8 @@ export class RollingRestart {
     ]
   }
 
-  /** Stops the node, and starts `build` on its data. Returns the node's id. */
-  async restart(node: NodeProcess, build = node.build): Promise<number> {
+  /** Stops the node, runs `whileDown`, and starts `build` on its data. Returns the node's id. */
+  async restart(node: NodeProcess, build = node.build, whileDown = async () => {}): Promise<number> {
     const { nodes } = await this.db.cluster.status()
     const report = nodes.find(({ address }) => address === node.clientAddress)!
     this.#currentRestart = new LatencyStats()
@@ -126,6 +148,8 @@ export class RollingRestart {
     const stopped = performance.now()
     if (node.exitStatus?.code !== 0)
       this.#failures.push(`node ${report.id} exited with ${JSON.stringify(node.exitStatus)}`)
+    await whileDown()
+    const started = performance.now()
     node.build = build
     node.start()
     // Wait only for /readyz, as an operator would during a rolling upgrade.
@@ -136,7 +160,7 @@ export class RollingRestart {
       build: build.name,
       leaders: report.leaders,
       stopMs: Math.round(stopped - beginMs),
-      startMs: Math.round(performance.now() - stopped),
+      startMs: Math.round(performance.now() - started),
       calls: stats.calls,
       slowestMs: Math.round(stats.slowestMs),
       longestPauseMs: Math.round(stats.longestPauseMs),
