@@ -17,8 +17,8 @@ export function statusCommand(context: Context): Command {
 It asks each node directly, so it also works while the cluster has no majority. HISTORY PINNED shows
 how far back a running scan or watch is holding off garbage collection.
 
-It exits with 3 unless every range has a leader and a majority of its voters answers. Exit code 0
-does not mean that a node can be stopped: "holdfast node drain" checks that.`,
+It exits with 3 unless every range has a leader and a majority of voters that answer and have their
+data files. Exit code 0 does not mean that a node can be stopped: "holdfast node drain" checks that.`,
     examples: ['holdfast status', 'holdfast status -e 10.0.0.1:7400,10.0.0.2:7400 --json'],
   }).action(async (options: ClusterOptions) => {
     const { terminal } = context

@@ -1,6 +1,6 @@
 import { clockProblems } from '../../src/client/clock-problems.js'
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
-import { nodeState } from '../../src/client/status.js'
+import { LOST_FILES_ADVICE, nodeState } from '../../src/client/status.js'
 import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { formatSize } from '../input/size.js'
@@ -74,7 +74,12 @@ function lacksMajority({ members, states }: ClusterStatus['ranges'][number]): bo
 
 /** Whether all keys are served. A split or an election can cause 'no leader' for a moment. */
 export function availabilityOf(status: ClusterStatus): 'available' | 'no leader' | 'no majority' {
-  if (status.ranges.some(lacksMajority)) return 'no majority'
+  const intact = new Set(status.nodes.filter((node) => nodeState(node) !== 'files lost').map(({ id }) => id))
+  const ranges = status.ranges.map((range) => ({
+    ...range,
+    states: range.states.filter(({ node }) => intact.has(node)),
+  }))
+  if (ranges.some(lacksMajority)) return 'no majority'
   return lacksRanges(status) || status.ranges.some(({ leader }) => leader === null) ? 'no leader' : 'available'
 }
 
@@ -91,6 +96,13 @@ function lacksRanges({ ranges }: ClusterStatus): boolean {
 function placementNote(report: PlacementReport | null): string {
   const isNotable = report !== null && (report.settings.paused || report.running.length + report.problems.length > 0)
   return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacementState(report)}` : ''
+}
+
+function lostFilesNote({ nodes }: ClusterStatus): string {
+  return nodes
+    .filter((node) => nodeState(node) === 'files lost')
+    .map(({ id, lostFiles = [] }) => `\nNode ${id} has lost data files, such as ${lostFiles[0]}. ${LOST_FILES_ADVICE}`)
+    .join('')
 }
 
 function catchUpNote({ nodes }: ClusterStatus): string {
@@ -150,5 +162,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${catchUpNote(status)}${replicationNote(status)}${localityNotes(status, placement)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${lostFilesNote(status)}${advice}${catchUpNote(status)}${replicationNote(status)}${localityNotes(status, placement)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
 }

@@ -32,6 +32,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Ranges have fewer live replicas than the replication factor. See `holdfast placement status`.
+      - alert: HoldfastDataFilesLost
+        expr: holdfast_data_files_lost == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Data files were deleted or replaced. Do not restart the node, but take a backup now. See `holdfast status`.
       - alert: HoldfastScrubFailing
         expr: holdfast_scrub_failing == 1
         for: 5m

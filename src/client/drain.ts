@@ -3,7 +3,7 @@
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeMembership } from '../common/base/placement.js'
 import type { ClientCore, CoreCallOptions } from './core.js'
-import type { ClusterStatus, MemberReport, RangeReport } from './status.js'
+import { type ClusterStatus, type MemberReport, nodeState, type RangeReport } from './status.js'
 
 /** A voter has this long to reach the commit index that its range had at first. Any shorter lag is ordinary. */
 const LAG_MS_MAX = 2_000
@@ -86,6 +86,7 @@ function whyUnreliable({ node }: MemberReport, range: RangeReport, observation: 
   const { status, memberships, commits } = observation
   const report = status.nodes.find(({ id }) => id === node)
   if (!report?.up) return 'is down'
+  if (nodeState(report) === 'files lost') return 'has lost data files'
   if (memberships.get(node) === 'draining') return 'is drained'
   const state = range.states.find((each) => each.node === node)
   // A node that has lost its voter is listed twice, and its state is that of the learner that replaces the voter.

@@ -23,6 +23,11 @@ export interface NodeReport {
    * Undefined if it did not answer. A node of 0.6.0 always reports none.
    */
   readonly catchingUp?: readonly number[] | undefined
+  /**
+   * Up to ten data files that were deleted or replaced, although the node needs them. If there are any, the node
+   * acknowledges no writes, and must not be restarted before its data is saved. Undefined if it did not answer.
+   */
+  readonly lostFiles?: readonly string[] | undefined
   /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined
   /** The version of Holdfast that the node runs. Undefined if it did not answer. */
@@ -226,9 +231,16 @@ function countHealthyVoters({ members, states }: RangeReport): number {
   return states.filter(({ node, hasState }) => hasState && isVoter(node)).length
 }
 
+/** What to do about a node in the state 'files lost'. */
+export const LOST_FILES_ADVICE =
+  'Do not stop or restart it, because its open files may be the last copy of the data. First run `holdfast backup create` ' +
+  'with a new location. Then follow "If data files were deleted" in docs/reference/troubleshooting.md.'
+
 /** The state of a node, as the CLI and the console show it. */
-export function nodeState({ up, catchingUp = [] }: NodeReport): 'up' | 'catching up' | 'unreachable' {
+export function nodeState(node: NodeReport): 'up' | 'catching up' | 'files lost' | 'unreachable' {
+  const { up, catchingUp = [], lostFiles = [] } = node
   if (!up) return 'unreachable'
+  if (lostFiles.length > 0) return 'files lost'
   return catchingUp.length > 0 ? 'catching up' : 'up'
 }
 
@@ -287,6 +299,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     pid,
     up: status !== null,
     catchingUp: status?.catchingUp,
+    lostFiles: status?.lostFiles,
     security: status?.security,
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,

@@ -93,6 +93,7 @@ export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): No
     replicationFactor: 3,
     uptimeMs: 5,
     catchingUp: [],
+    lostFiles: [],
     writeBufferBytes: 0,
     walBytes: 0,
   }

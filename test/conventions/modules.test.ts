@@ -421,6 +421,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/store/storage/disk-monitor.ts',
   'src/store/storage/files-node.ts',
   'src/store/storage/lock.ts',
+  'src/store/storage/lost-files.ts',
   'src/store/storage/memory.ts',
   'src/store/storage/sync-thread.ts',
 ]

@@ -44,6 +44,14 @@ tests:
         exp_samples: [{ labels: '{job="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_data_files_lost{instance="bad"}', values: 1x30 }
+      - { series: 'holdfast_data_files_lost{instance="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastDataFilesLost",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_scrub_failing{instance="bad"}', values: 1x30 }
       - { series: 'holdfast_scrub_failing{instance="good"}', values: 0x30 }
     promql_expr_test:

@@ -136,7 +136,13 @@ describe('the monitoring server', () => {
 })
 
 test('a node without its disk reserve is not ready, and reports that before other problems', () => {
-  const stats = { diskFull: true, diskExhausted: true, longLeaderless: [2], catchingUp: [] } as unknown as StoreStats
+  const stats = {
+    diskFull: true,
+    diskExhausted: true,
+    longLeaderless: [2],
+    catchingUp: [],
+    lostFiles: [],
+  } as unknown as StoreStats
   const readiness = (overrides: Partial<Parameters<typeof readinessOf>[0]>) =>
     readinessOf({ phase: 'running', isMember: true, stats, ...overrides })
   expect(readiness({})).toEqual({ ready: false, reason: 'disk full' })

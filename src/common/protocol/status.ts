@@ -73,6 +73,8 @@ export interface NodeStatus {
   readonly replicas: readonly ReplicaStatus[]
   /** The ranges in which the node has not caught up since it started. */
   readonly catchingUp: readonly RangeId[]
+  /** Some of the data files that were deleted or replaced, although the node needs them. */
+  readonly lostFiles: readonly string[]
   /** Milliseconds since this process started serving. */
   readonly uptimeMs: number
   readonly writeBufferBytes: number

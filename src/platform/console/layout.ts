@@ -81,6 +81,7 @@ const TONES = {
     'down',
     'unreachable',
     'no leader',
+    'files lost',
     'dead',
     'failed',
     'childFailed',

@@ -4,7 +4,7 @@ import type { EntityCategory } from '../../app/model/entity/definition.js'
 import { type Problem, type ProblemKind, problemTitle } from '../../app/runtime/diagnostics/problems.js'
 import { typeLabel } from '../../app/runtime/storage/inspect/lists.js'
 import { clockProblems } from '../../client/clock-problems.js'
-import type { ClusterStatus } from '../../client/status.js'
+import { type ClusterStatus, LOST_FILES_ADVICE, nodeState } from '../../client/status.js'
 import { type Content, html } from './html.js'
 import { count, dim, link, PATHS, urlOf, withCode, withoutChildIds } from './layout.js'
 
@@ -129,6 +129,15 @@ export function clusterItems({ nodes, ranges, replication }: ClusterStatus): Att
       cause: withCode(`Start it again. If it is lost, run \`holdfast node decommission ${id}\`.`),
       repair: { label: 'Show the node', url: urlOf(PATHS.node, { id }) },
     }))
+  for (const { id, address } of nodes.filter((node) => nodeState(node) === 'files lost')) {
+    items.push({
+      tone: 'bad',
+      title: `Node ${id} has lost data files`,
+      place: address,
+      cause: withCode(LOST_FILES_ADVICE),
+      repair: { label: 'Show the node', url: urlOf(PATHS.node, { id }) },
+    })
+  }
   for (const { id, address, catchingUp = [] } of nodes) {
     if (catchingUp.length === 0) continue
     const { title, cause } = rangesItem(catchingUp, 'behind', 'do not stop another node yet.')

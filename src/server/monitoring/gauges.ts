@@ -71,6 +71,9 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
       help: 'Ranges of the cluster with fewer live voters than the replication factor; 0 except on the leader of the meta range',
       sample: () => sources.open?.store.underReplicatedRanges ?? 0,
     },
+    data_files_lost: store('1 if a data file that the node needs was deleted or replaced, else 0', ({ lostFiles }) =>
+      Number(lostFiles.length > 0),
+    ),
     scrub_failing: store(
       '1 if the background checksum verification cannot read the MANIFEST or a table, else 0',
       ({ scrub }) => Number(scrub.isFailing),

@@ -13,6 +13,7 @@ export type Readiness =
         | 'starting'
         | 'draining'
         | 'no cluster'
+        | 'data files lost'
         | 'no replicas'
         | 'disk full'
         | 'ranges without a known leader'
@@ -32,7 +33,8 @@ export function readinessOf(node: {
   if (node.phase === 'draining') return { ready: false, reason: 'draining' }
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
   if (node.phase === 'starting' || node.stats === null) return { ready: false, reason: 'starting' }
-  const { replicas, diskExhausted, longLeaderless, catchingUp } = node.stats
+  const { replicas, diskExhausted, lostFiles, longLeaderless, catchingUp } = node.stats
+  if (lostFiles.length > 0) return { ready: false, reason: 'data files lost' }
   // Every member gets a replica of the meta range, the index of all ranges. A node that has just joined cannot route
   // requests until that replica arrives.
   if (replicas === 0) return { ready: false, reason: 'no replicas' }

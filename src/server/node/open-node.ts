@@ -13,13 +13,14 @@ import type { NodeSite, PeerRegistry } from '../../store/replicas/base/ports.js'
 import { Store } from '../../store/replicas/loop/store.js'
 import { knownState } from '../../store/replicas/node/state/known-state.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
-import type { DataDirectory } from '../../store/storage/data-directory.js'
+import { type DataDirectory, watchIdentityFiles } from '../../store/storage/data-directory.js'
 import { unlessWalBlocks } from '../../store/storage/disk-full.js'
 import { DiskMonitor, defaultReserveBytes } from '../../store/storage/disk-monitor.js'
-import type { Files } from '../../store/storage/files.js'
+import type { RealFiles } from '../../store/storage/files-node.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
 import type { LevelDb } from '../../store/storage/leveldb/database.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
+import { LostFilesMonitor } from '../../store/storage/lost-files.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
 import { storageSizes } from '../../store/storage/sizing.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
@@ -28,7 +29,7 @@ import { newToken, realClock, realRandom } from './real-ports.js'
 
 export interface OpenNodeOptions {
   readonly dataDir: string
-  readonly files: Files
+  readonly files: RealFiles
   /** Moves unusable files into a subdirectory, where an operator can still inspect them. */
   readonly moveAside: DataDirectory['moveAside']
   /** Identity of a node that belongs to a cluster. */
@@ -77,6 +78,10 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, incarnation, lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
   const hasPeers = options.peerRegistry.hasKnownPeers
   const { wal, identity } = await openMemberWal({ ...options, hasPeers, clock: realClock, newToken })
+  const findLostIdentityFiles = await watchIdentityFiles(options.files).catch(async (error: unknown) => {
+    await wal.close()
+    throw error
+  })
   // Tell the state database what the WAL expects it to contain, so that it can detect lost data.
   const known = knownState(wal)
   const overload = new OverloadDetector(realClock, limits, metrics)
@@ -137,7 +142,16 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   })
   const bootstrap = identity.bootstrap ?? { nodes: [], ranges: [] }
   const reserveBytes = options.diskReserveBytes ?? defaultReserveBytes(site.capacityBytes)
+  const fileMonitor = new LostFilesMonitor({
+    find: async () => [
+      ...(await findLostIdentityFiles()),
+      ...(await options.files.findLostWalFiles()),
+      ...(await db.findLostFiles()).map((name) => `state/${name}`),
+    ],
+    logger,
+  })
   const store: Store = new Store({
+    lostFiles: () => fileMonitor.lostFiles,
     limits,
     stateVerdict: health,
     cluster,
@@ -170,6 +184,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   peers.onUp = (node) => store.peerUp(node)
   peers.onDown = (node) => store.peerDown(node)
   const closeComponents = async (): Promise<void> => {
+    fileMonitor.stop()
     await peers.close()
     await wal.close()
     await state.close()

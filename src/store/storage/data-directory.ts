@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path'
 import { codeForUnusablePath, HoldfastError } from '../../common/base/errors.js'
 import type { Metrics } from '../../common/base/ports.js'
 import type { Files } from './files.js'
-import { openNodeFiles } from './files-node.js'
+import { openNodeFiles, type RealFiles } from './files-node.js'
 import { CorruptIdentityError, DIRECTORY_FORMAT, IDENTITY_FILE, readIdentity } from './identity.js'
 import { takeLock } from './lock.js'
 
@@ -25,7 +25,7 @@ interface OpenOptions {
 }
 
 export interface DataDirectory {
-  readonly files: Files
+  readonly files: RealFiles
   /** Whether FORMAT was just written, because the directory is new or the file was missing or corrupt. */
   readonly isFormatNew: boolean
   /**
@@ -74,6 +74,20 @@ export async function restoreDataDirectory<T>(path: string, fill: (files: Files)
     return result
   } finally {
     await release()
+  }
+}
+
+/**
+ * Returns a function that finds out which of the files that identify the directory have been deleted or changed. Call
+ * this once the node has recorded its start, because it does not write them after that.
+ */
+export async function watchIdentityFiles(files: Files): Promise<() => Promise<readonly string[]>> {
+  const names = [FORMAT_FILE, IDENTITY_FILE]
+  const read = () => Promise.all(names.map(async (name) => Buffer.from((await files.read(name)) ?? [])))
+  const expected = await read()
+  return async () => {
+    const actual = await read()
+    return names.filter((_, at) => !actual[at]!.equals(expected[at]!))
   }
 }
 

@@ -10,6 +10,14 @@ export function isDiskFull(error: Error): boolean {
   return error.cause instanceof Error && isDiskFull(error.cause)
 }
 
+/** Thrown instead of an I/O error that lost files explain. It must not end the process, which may have the last copy. */
+export class LostFilesError extends Error {}
+
+export function isFileMissing(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENOENT' || code === 'ENOTDIR'
+}
+
 /** Waits for work that appends to the WAL, but rejects with ENOSPC instead of waiting for disk space. */
 export function unlessWalBlocks(wal: Pick<Wal, 'whenBlocked'>, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {

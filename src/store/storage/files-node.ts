@@ -3,6 +3,7 @@ import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } f
 import { dirname, join } from 'node:path'
 import { type Metrics, silentMetrics } from '../../common/base/ports.js'
 import type { Files, WalFile } from './files.js'
+import { findTwice, statIfExists } from './lost-files.js'
 import { SyncThread } from './sync-thread.js'
 
 /**
@@ -14,23 +15,36 @@ const FILL_BYTES = 2 * 1024 * 1024
  * that whole page. So the zeros are written in pieces of this size.
  */
 const FILL_WRITE_BYTES = 32 * 1024
+/** The length of a `WrittenSample`. It covers the header of a batch. */
+const SAMPLE_BYTES = 64
+
+/** The first bytes of a completed write. If the file no longer has them, it was overwritten in place, as `cp` does. */
+interface WrittenSample {
+  readonly at: number
+  readonly bytes: Buffer
+}
+
+/** `Files` on a real disk. */
+export interface RealFiles extends Files {
+  /** The paths of the open WAL files that have been deleted or replaced. */
+  findLostWalFiles(): Promise<readonly string[]>
+  close(): Promise<void>
+}
 
 /**
  * Implements `Files` on a real disk. Errors come from node:fs. `close` stops the sync thread, so close all WAL files
  * first.
  */
-export async function openNodeFiles(
-  directory: string,
-  metrics: Metrics = silentMetrics,
-): Promise<Files & { close(): Promise<void> }> {
+export async function openNodeFiles(directory: string, metrics: Metrics = silentMetrics): Promise<RealFiles> {
   await mkdir(directory, { recursive: true, mode: 0o700 })
   return new NodeFiles(directory, metrics)
 }
 
-class NodeFiles implements Files {
+class NodeFiles implements RealFiles {
   readonly #directory: string
   readonly #metrics: Metrics
   readonly #thread = new SyncThread()
+  readonly #walFiles = new Map<string, NodeWalFile>()
 
   constructor(directory: string, metrics: Metrics) {
     this.#directory = directory
@@ -60,13 +74,28 @@ class NodeFiles implements Files {
       await rm(temporary, { force: true })
       throw error
     }
-    return new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
+    return this.#addWalFile(path, handle, size)
   }
 
   async openWalFile(path: string): Promise<WalFile> {
     const handle = await open(this.#path(path), 'r+')
     const { size } = await handle.stat()
-    return new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
+    return this.#addWalFile(path, handle, size)
+  }
+
+  #addWalFile(path: string, handle: FileHandle, size: number): WalFile {
+    const onClose = () => this.#walFiles.delete(path)
+    const file = new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics, onClose })
+    this.#walFiles.set(path, file)
+    return file
+  }
+
+  findLostWalFiles(): Promise<readonly string[]> {
+    return findTwice(async () => {
+      const lost: string[] = []
+      for (const [path, file] of this.#walFiles) if (!(await file.isAt(this.#path(path)))) lost.push(path)
+      return lost
+    })
   }
 
   async read(path: string): Promise<Uint8Array | null> {
@@ -126,8 +155,14 @@ class NodeWalFile implements WalFile {
   readonly #handle: FileHandle
   readonly #thread: SyncThread
   readonly #metrics: Metrics
+  readonly #onClose: () => void
+  #isClosed = false
+  #newestSample: WrittenSample | null = null
+  /** The newest sample at the last successful check. Later ones may have been written on top of a foreign copy. */
+  #checkedSample: WrittenSample | null = null
 
-  constructor(deps: { handle: FileHandle; size: number; thread: SyncThread; metrics: Metrics }) {
+  constructor(deps: { handle: FileHandle; size: number; thread: SyncThread; metrics: Metrics; onClose: () => void }) {
+    this.#onClose = deps.onClose
     this.#handle = deps.handle
     this.size = deps.size
     this.#thread = deps.thread
@@ -137,7 +172,12 @@ class NodeWalFile implements WalFile {
   writeAndSync(write: { bytes: Uint8Array; at: number }, done: (error: Error | null) => void): void {
     const startedMs = performance.now()
     const bytes = write.bytes.length
+    const sample = { at: write.at, bytes: Buffer.from(write.bytes.subarray(0, SAMPLE_BYTES)) }
+    // Batches follow each other, but recovery rewrites earlier parts of a segment.
+    if (write.at < (this.#newestSample?.at ?? 0) + SAMPLE_BYTES) this.#forgetSamples()
     this.#thread.write({ fd: this.#handle.fd, ...write }, (error) => {
+      if (error === null) this.#newestSample = sample
+      this.#checkedSample ??= this.#newestSample
       this.#metrics.observe('wal_fsync_seconds', (performance.now() - startedMs) / 1_000)
       this.#metrics.observe('wal_batch_bytes', bytes)
       done(error)
@@ -156,7 +196,30 @@ class NodeWalFile implements WalFile {
     return bytes
   }
 
+  /** Whether `path` still names this file, with what was written to it. A closed file is no longer needed, and passes. */
+  async isAt(path: string): Promise<boolean> {
+    const named = await statIfExists(path)
+    if (this.#isClosed) return true
+    const own = await this.#handle.stat({ bigint: true })
+    if (named?.ino !== own.ino || named.dev !== own.dev || own.size < this.size) return false
+    if (this.#isClosed) return true
+    if (![this.#checkedSample, this.#newestSample].every((sample) => this.#has(sample))) return false
+    this.#checkedSample = this.#newestSample
+    return true
+  }
+
+  #has(sample: WrittenSample | null): boolean {
+    return sample === null || sample.bytes.equals(this.readSync({ at: sample.at, length: sample.bytes.length }))
+  }
+
+  #forgetSamples(): void {
+    this.#newestSample = null
+    this.#checkedSample = null
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true
+    this.#onClose()
     await this.#handle.close()
   }
 }

@@ -242,6 +242,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),
       state,
       disk: this.#node.disk.usage,
+      lostFiles: () => this.#node.disk.lostFiles,
       stateVerdict,
       peerRegistry,
       codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },

@@ -235,6 +235,7 @@ const status = record<NodeStatus>({
   node,
   nodes: listOf(node),
   catchingUp: listOf(branded(id)),
+  lostFiles: listOf(fc.string()),
   replicas: listOf(
     record({
       descriptor,
@@ -375,7 +376,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     .tuple(append, record({ ...type('append'), previousTerm: index, commit: index, allPersisted: index }))
     .map(([entries, rest]) => ({ ...rest, ...entries })),
   record({ type: fc.constant('recovered' as const), record: recoveryRecord }),
-  record({ type: fc.constant('full' as const), isCritical: fc.boolean() }),
+  record({ type: fc.constant('full' as const), isCritical: fc.boolean(), hasLostFiles: fc.boolean() }),
   record({ ...type('appendAccepted'), matchIndex: index }),
   record({
     ...type('appendRejected'),

@@ -182,6 +182,7 @@ describe('a client generated from the .proto', () => {
       nodes: [NODE],
       replicas: [],
       catchingUp: [],
+      lostFiles: [],
       softwareVersion: null,
       diskFreeBytes: null,
       requests: null,

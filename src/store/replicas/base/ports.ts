@@ -59,6 +59,8 @@ export interface DiskFullMessage {
   readonly type: 'full'
   /** Whether the sender has stopped replicating the ranges that can do without it (see `DiskSpace`). */
   readonly isCritical: boolean
+  /** Whether the sender cannot store writes because its data files were deleted or replaced, whatever space it has. */
+  readonly hasLostFiles: boolean
 }
 
 /**

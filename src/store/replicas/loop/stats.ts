@@ -36,6 +36,8 @@ export interface StoreStats {
   readonly diskFull: boolean
   /** Whether the disk's reserve is running out too, so that even reads and deletes may fail. */
   readonly diskExhausted: boolean
+  /** Some of the data files that were deleted or replaced, although the node needs them. */
+  readonly lostFiles: readonly string[]
   readonly writeBufferBytes: number
   readonly walBytes: number
   readonly scrub: ScrubStatus
@@ -61,6 +63,7 @@ export interface StoreStats {
 export function storeStats(deps: {
   readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
   readonly catchingUp: readonly RangeId[]
+  readonly lostFiles: readonly string[]
   readonly coldReads: number
   readonly transactions: TransactionStatus
   readonly lockWaiters: number
@@ -77,6 +80,7 @@ export function storeStats(deps: {
     ...deps.replicas.counters.totals(),
     replicas: deps.replicas.size,
     catchingUp: deps.catchingUp,
+    lostFiles: deps.lostFiles,
     coldReads: deps.coldReads,
     frames: deps.frames,
     transactions: deps.transactions,
@@ -102,6 +106,7 @@ export function nodeStatus(deps: {
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
   readonly catchingUp: readonly RangeId[]
+  readonly lostFiles: readonly string[]
   readonly uptimeMs: number
   readonly clocks: NodeStatus['clocks']
   readonly transactions: TransactionStatus
@@ -120,6 +125,7 @@ export function nodeStatus(deps: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     catchingUp: deps.catchingUp,
+    lostFiles: deps.lostFiles,
     uptimeMs,
     clocks: deps.clocks,
     transactions: deps.transactions,

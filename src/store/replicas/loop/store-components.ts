@@ -42,6 +42,7 @@ import { replicaEventHandlers } from './replica-events.js'
 import { nodeStatus } from './stats.js'
 import type { StoreOptions } from './store-options.js'
 
+const NO_FILES: readonly string[] = []
 const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
 
 /** The store's main loop, as its components see it. */
@@ -157,6 +158,7 @@ export class StoreComponents {
       replicas,
       random,
       ...{ wal, state, disk: options.disk, logger: options.logger },
+      lostFiles: () => this.lostFiles,
       isReachable: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node) < limits.electionTicksMax,
       others: () => nodes.others,
       send,
@@ -318,7 +320,7 @@ export class StoreComponents {
       unreachableTicks: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node),
       bytesOf: (replica) => splitter.bytesOf(replica),
       busyShare: () => this.busy.share,
-      isFull: () => this.diskSpace.isLocalDiskFull,
+      isFull: () => this.diskSpace.isFull(this.#options.self.node),
       availableBytes: () => this.diskSpace.availableBytes,
       monotonicMs: () => this.#options.clock.monotonicMs(),
       splitByLoad: (replica) => splitter.splitByLoad(replica),
@@ -397,6 +399,10 @@ export class StoreComponents {
     this.outbox.message(node, { type: 'advance', range: replica.range, from: replica.id, to: leader, version })
   }
 
+  get lostFiles(): readonly string[] {
+    return this.#options.lostFiles?.() ?? NO_FILES
+  }
+
   status(): NodeStatus {
     const uptimeMs = Math.round(this.#options.clock.monotonicMs() - this.#startedMs)
     const replicationFactor = this.index.settings?.replicas ?? this.#options.bootstrap.replicationFactor ?? null
@@ -405,6 +411,7 @@ export class StoreComponents {
       nodes: this.nodes.all,
       replicas: this.replicas.values(),
       catchingUp: this.catchUp.pendingRanges(),
+      lostFiles: this.lostFiles,
       uptimeMs,
       clocks: this.time.clocks,
       transactions: this.transactions.status,

@@ -24,6 +24,8 @@ export interface StoreOptions {
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly bootstrap: BootstrapConfig
   readonly disk: DiskUsage
+  /** Some of the data files that were deleted or replaced, although the node needs them. By default there are none. */
+  lostFiles?(): readonly string[]
   readonly wal: Wal
   readonly state: StateStore
   readonly codec: EntryCodec

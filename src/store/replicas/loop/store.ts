@@ -459,6 +459,7 @@ export class Store {
       diskFreeBytes: this.#options.disk.freeBytes,
       replicas,
       catchingUp: this.#components.catchUp.pendingRanges(),
+      lostFiles: this.#components.lostFiles,
       coldReads: requests.coldReads,
       transactions: this.#components.transactions.status,
       lockWaiters: this.#components.lockWaits.waiting,

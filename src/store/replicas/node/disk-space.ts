@@ -36,6 +36,7 @@ export interface DiskSpaceDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly random: Random
   readonly disk: DiskUsage
+  lostFiles(): readonly string[]
   readonly wal: Pick<Wal, 'isFull'>
   readonly state: Pick<StateStore, 'isFull' | 'estimateSplit'>
   readonly logger: Logger
@@ -58,13 +59,17 @@ export interface DiskSpaceDeps {
  * node delete and compact (decision 0056). A follower would use it up by replicating the puts that the other voters
  * accept. So once it has used a quarter, its disk is *critical*, and it stops replicating the ranges that do not need
  * it. It catches up by snapshot once space is freed, or once a range has shrunk.
+ *
+ * A node whose data files were deleted or replaced has nowhere to store writes either, so it counts as full and critical.
+ * It still takes part in the ranges that have no quorum without it, so that they can be backed up. Those refuse all writes.
  */
 export class DiskSpace {
   readonly #deps: DiskSpaceDeps
-  readonly #reports = new Map<NodeId, { readonly untilMs: number; readonly isCritical: boolean }>()
+  readonly #reports = new Map<NodeId, DiskFullMessage & { readonly untilMs: number }>()
   /** The size of each replica at the previous snapshot offer. */
   readonly #replicaBytes = new WeakMap<Replica, number>()
   #wasFull = false
+  #hadLostFiles = false
 
   constructor(deps: DiskSpaceDeps) {
     this.#deps = deps
@@ -72,11 +77,11 @@ export class DiskSpace {
 
   /** Whether `poll` has work. It must run once more after space is freed, to clear the replicas' `isFull` flags. */
   get isWaiting(): boolean {
-    return this.#wasFull || this.isLocalDiskFull
+    return this.#wasFull || this.#hadLostFiles || this.isFull(this.#deps.self)
   }
 
-  onPeerFull(node: NodeId, { isCritical }: DiskFullMessage): void {
-    this.#reports.set(node, { untilMs: this.#deps.monotonicMs() + REPORT_TTL_MS, isCritical })
+  onPeerFull(node: NodeId, message: DiskFullMessage): void {
+    this.#reports.set(node, { ...message, untilMs: this.#deps.monotonicMs() + REPORT_TTL_MS })
   }
 
   get isLocalDiskFull(): boolean {
@@ -105,24 +110,44 @@ export class DiskSpace {
   }
 
   isFull(node: NodeId): boolean {
-    if (node === this.#deps.self) return this.isLocalDiskFull
+    if (node === this.#deps.self) return this.isLocalDiskFull || this.hasLostFiles(node)
     return (this.#reports.get(node)?.untilMs ?? 0) > this.#deps.monotonicMs()
   }
 
+  hasLostFiles(node: NodeId): boolean {
+    if (node === this.#deps.self) return this.#deps.lostFiles().length > 0
+    return this.#reports.get(node)?.hasLostFiles === true && this.isFull(node)
+  }
+
+  /** A node with lost files on which a write to the range would rely, if this node leads it. Null if there is none. */
+  reliedOnNodeWithLostFiles(replica: Replica): NodeId | null {
+    const { self } = this.#deps
+    if (this.hasLostFiles(self)) return self
+    if (this.#reports.size === 0) return null
+    const voter = replica.descriptor.replicas.find(({ node, role }) => role !== 'learner' && this.hasLostFiles(node))
+    return voter === undefined || this.#hasIntactQuorum(replica) ? null : voter.node
+  }
+
+  #hasIntactQuorum(replica: Replica): boolean {
+    return this.#isLiveQuorum(replica, (node) => !this.hasLostFiles(node))
+  }
+
   #isCritical(node: NodeId): boolean {
+    if (this.hasLostFiles(node)) return true
     if (node === this.#deps.self) return this.#freeBytes < CRITICAL_FRACTION * this.#deps.disk.reserveBytes
     return this.#reports.get(node)?.isCritical === true && this.isFull(node)
   }
 
   /** Whether the range can commit without its full nodes, as far as this node knows. */
   quorumHasSpace(replica: Replica): boolean {
-    if (this.#reports.size === 0 && !this.isLocalDiskFull) return true
+    if (this.#reports.size === 0 && !this.isFull(this.#deps.self)) return true
     if (!replica.descriptor.replicas.some(({ node }) => this.isFull(node))) return true
     return this.#isLiveQuorum(replica, (node) => !this.isFull(node))
   }
 
-  /** Whether the range's replica on `node` ignores new Raft entries. The meta range is small, and is never paused. */
+  /** Whether the range's replica on `node` ignores new Raft entries. The meta range is too small to lack space. */
   isPaused(replica: Replica, node = this.#deps.self): boolean {
+    if (this.hasLostFiles(node)) return this.#hasIntactQuorum(replica)
     if (!this.#isCritical(node) || replica.range === META_RANGE) return false
     return this.#isLiveQuorum(replica, (voter) => !this.#isCritical(voter))
   }
@@ -147,6 +172,7 @@ export class DiskSpace {
   hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, { kind, otherBytes }: SpaceDemand): boolean {
     if (this.#areWritesFailing) return false
     const { self, disk } = this.#deps
+    if (this.hasLostFiles(self) && offer.urgency < URGENCY.outage) return false
     const neededBytes = kind === 'full' ? otherBytes + LIVE_FRACTION_MIN * (offer.bytes ?? 0) : 0
     const leftBytes = this.#freeBytes - neededBytes
     const mayStart = offer.bytes === null ? !this.isLocalDiskFull : !this.#isCritical(self)
@@ -176,12 +202,15 @@ export class DiskSpace {
 
   /** While the local disk is full, notifies the peers and transfers leaderships away. Call it every 200 ms. */
   poll(): void {
-    const { replicas, others, send } = this.#deps
+    const { self, replicas, others, send } = this.#deps
     if (this.#wasFull !== this.isLocalDiskFull) this.#logChange()
     this.#wasFull = this.isLocalDiskFull
-    for (const replica of replicas.values()) replica.isFull = this.#wasFull
-    if (!this.#wasFull) return
-    for (const node of others()) send(node, { type: 'full', isCritical: this.#isCritical(this.#deps.self) })
+    this.#hadLostFiles = this.hasLostFiles(self)
+    const isFull = this.#wasFull || this.#hadLostFiles
+    for (const replica of replicas.values()) replica.isFull = isFull
+    if (!isFull) return
+    const report = { type: 'full', isCritical: this.#isCritical(self), hasLostFiles: this.#hadLostFiles } as const
+    for (const node of others()) send(node, report)
     for (const replica of replicas.values()) if (replica.isLeader) this.#transferLeadership(replica)
   }
 

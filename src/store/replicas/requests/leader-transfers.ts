@@ -32,7 +32,7 @@ interface DeferredTransfer {
 export interface LeaderTransfersDeps {
   readonly limits: Limits
   readonly routes: Routes
-  readonly diskSpace: Pick<DiskSpace, 'isFull'>
+  readonly diskSpace: Pick<DiskSpace, 'isFull' | 'hasLostFiles'>
   readonly outbox: { reply(sink: ReplySink, reply: Reply): void }
   /** Tells the allocator to leave the range's leadership on node `to`. */
   pin(replica: Replica, to: NodeId): void
@@ -115,8 +115,10 @@ export class LeaderTransfers {
     }
     replica.syncTicks()
     if (!replica.isLeader) return this.#deps.routes.notLeader(replica)
-    const obstacle = this.#deps.diskSpace.isFull(to)
-      ? 'its disk is full'
+    const { diskSpace } = this.#deps
+    const diskProblem = diskSpace.hasLostFiles(to) ? 'it has lost data files' : 'its disk is full'
+    const obstacle = diskSpace.isFull(to)
+      ? diskProblem
       : whyCannotTransfer(replica, target, MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks)
     if (obstacle !== null) return failure('UNAVAILABLE', `node ${to} can't lead range ${range} now: ${obstacle}`)
     if (raft.transferLeadership(target)) return null

@@ -65,7 +65,7 @@ export interface RequestHandlerDeps {
   readonly outbox: StoreOutbox
   readonly buggify: Buggify
   monotonicMs(): number
-  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'quorumHasSpace'>
+  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'quorumHasSpace' | 'reliedOnNodeWithLostFiles'>
   /** Whether the version is too far ahead of the cluster's clocks, and no local Raft log has reached it either. */
   isTooFarAhead(version: Version): boolean
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
@@ -345,7 +345,7 @@ export class RequestHandler {
   #write(request: WriteRequest, sink: ReplySink): void {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
-    if (this.#rejectIfDiskFull(replica, request, sink)) return
+    if (this.#rejectIfCannotStore(replica, request, sink)) return
     const { rangeVersion } = replica.machine.bookkeeping
     const tooNew = request.writes.find((write) => writeKind(write).rangeVersion > rangeVersion)
     if (tooNew !== undefined) return this.reject(request, sink, notFinalized(tooNew.kind))
@@ -379,7 +379,7 @@ export class RequestHandler {
   #proposeWrite(write: PendingWrite, followsExpiry = false): void {
     const { replica, request, sink, bytes, expiresAt } = write
     // The disk may have filled up while the write waited.
-    if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink))
+    if (replica.isLeader && this.#rejectIfCannotStore(replica, request, sink))
       return this.#admissionOf(write.request).release(write)
     const { origin, order, generation, conditions, writes, returnCurrent, transaction, seen } = request
     const isTimed = needsLogTime(request)
@@ -414,6 +414,18 @@ export class RequestHandler {
         this.#settle(request, sink, result)
       },
     })
+  }
+
+  /** Rejects a write and returns true if too few nodes could store it. */
+  #rejectIfCannotStore(replica: Replica, request: WriteRequest, sink: ReplySink): boolean {
+    const { diskSpace } = this.#deps
+    const node = diskSpace.reliedOnNodeWithLostFiles(replica)
+    if (node === null) return this.#rejectIfDiskFull(replica, request, sink)
+    const problem = `range ${replica.range} takes no writes, because data files of node ${node} were deleted or replaced`
+    // The SDK retries UNAVAILABLE, which helps only if another node is about to lead the range.
+    const code = diskSpace.quorumHasSpace(replica) ? 'UNAVAILABLE' : 'DISK_FULL'
+    this.reject(request, sink, failure(code, `${problem}. Do not restart that node: see \`holdfast status\``))
+    return true
   }
 
   /**

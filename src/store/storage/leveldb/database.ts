@@ -4,7 +4,7 @@ import { ClassicLevel } from 'classic-level'
 import type { Backoff } from '../../../common/base/overload.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import { isDiskFull } from '../disk-full.js'
+import { isDiskFull, isFileMissing, LostFilesError } from '../disk-full.js'
 import type { LevelSizes } from '../sizing.js'
 import { storageOf } from '../state/keys.js'
 import type {
@@ -25,6 +25,7 @@ import { Compactor } from './compactor.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
+import { NeededFiles } from './needed-files.js'
 import { listOrphanedTables } from './orphaned-tables.js'
 import { hasCorruptRecord } from './repair-tables.js'
 import { isReservedKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
@@ -132,6 +133,7 @@ export class LevelDb implements StateDb {
   #isLastKeyDeleted = false
   #highestStorage: number
   readonly #manifest: ManifestTail
+  #neededFiles: NeededFiles
   readonly #scrub: Scrub
   readonly #stalls: StallMeter
   /** The tables awaiting repair, by table number, with a description of each problem. */
@@ -157,6 +159,7 @@ export class LevelDb implements StateDb {
     this.#highestStorage = deps.highestStorage
     this.#stalls = new StallMeter(deps.metrics)
     this.#manifest = new ManifestTail(deps.directory)
+    this.#neededFiles = this.#newNeededFiles()
     this.#scrub = new Scrub({
       directory: deps.directory,
       manifest: this.#manifest,
@@ -281,9 +284,29 @@ export class LevelDb implements StateDb {
     this.#deps.corruptionFile.markRepaired(repair).catch(() => {})
   }
 
+  /** The names of the files that the database needs, and that have been deleted or replaced. */
+  async findLostFiles(): Promise<readonly string[]> {
+    const level = this.#level
+    if (level.status !== 'open') return []
+    const lost = await this.#neededFiles.findLost()
+    // Reopening replaces files.
+    return level.status === 'open' ? lost : []
+  }
+
   async close(): Promise<void> {
     await this.#scrub.stop()
     await this.#level.close()
+  }
+
+  #newNeededFiles(): NeededFiles {
+    const level = this.#level
+    const tables = () => parseTableListing(level.getProperty('leveldb.sstables')).keys()
+    return new NeededFiles({ directory: this.#deps.directory, manifest: this.#manifest, tables })
+  }
+
+  async #throwIfFilesLost(): Promise<void> {
+    const [name] = await this.findLostFiles().catch(() => [])
+    if (name !== undefined) throw new LostFilesError(`${name} was deleted or replaced`)
   }
 
   #newSeeker(): Seeker {
@@ -331,6 +354,7 @@ export class LevelDb implements StateDb {
       await this.#stalls.track(batch.write())
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
+      if (code === 'LEVEL_IO_ERROR') await this.#throwIfFilesLost()
       if (code !== 'LEVEL_CORRUPTION') throw error
       this.#isCorrupt = true
       throw new CorruptionError(message)
@@ -378,6 +402,8 @@ export class LevelDb implements StateDb {
     try {
       await syncLogFiles(directory, syncer)
     } catch (error) {
+      // A deleted directory has nothing to sync. `findLostFiles` reports it, and the next start misses the marker.
+      if (isFileMissing(error)) return
       // Drop the error code so that DbWriter does not retry: after a failed fsync, the next may succeed although the
       // data is lost.
       throw new Error(`syncing the log files of the state database failed: ${(error as Error).name}`)
@@ -413,6 +439,8 @@ export class LevelDb implements StateDb {
     shouldWait: () => boolean,
   ): Promise<StateCorruption | null> {
     const { directory, sizes } = this.#deps
+    // Closing the database would destroy the deleted files that it still has open.
+    await this.#throwIfFilesLost()
     const { bavail, bsize } = await statfs(directory)
     // `openLevel` deletes these if necessary. Listing them can fail while LevelDB is changing its files.
     const orphans = await listOrphanedTables(directory).catch(() => [])
@@ -437,6 +465,7 @@ export class LevelDb implements StateDb {
     this.#isCorrupt = false
     this.#level = await retryWhileFull(() => openLevel(directory, sizes), shouldWait)
     this.#seeker = this.#newSeeker()
+    this.#neededFiles = this.#newNeededFiles()
     this.#isLastKeyDeleted ||= corruption !== null
     if (this.#lastWrittenKey !== null && !this.#isLastKeyDeleted) {
       const [found] = await this.#level.getMany([this.#lastWrittenKey])

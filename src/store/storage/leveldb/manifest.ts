@@ -74,6 +74,12 @@ export class ManifestTail {
     return this.#edits?.tailProblem ?? null
   }
 
+  /** The oldest log file that the database needed at the last call of `tables`, or null if that is unknown. */
+  get logName(): string | null {
+    const number = this.#edits?.logNumber ?? 0
+    return number === 0 || this.tailProblem !== null ? null : `${String(number).padStart(6, '0')}.log`
+  }
+
   /** Makes the next call of `tables` read, and so verify, the whole file again. */
   rewind(): void {
     this.#edits = null
@@ -99,7 +105,8 @@ export class ManifestTail {
   }
 }
 
-async function currentName(directory: string): Promise<string | null> {
+/** The name of the MANIFEST in use, or null if there is no database. Throws CorruptionError. */
+export async function currentName(directory: string): Promise<string | null> {
   const current = await unlessMissing(readWholeFile(join(directory, 'CURRENT')))
   if (current === null) return null
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1]

@@ -1,6 +1,6 @@
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import { isDiskFull } from '../disk-full.js'
+import { isDiskFull, LostFilesError } from '../disk-full.js'
 import type { StateCorruption, StateDb, StateExtent } from '../types.js'
 import type { ReadBarrier } from './read-barrier.js'
 
@@ -26,7 +26,7 @@ interface Job {
  * next start replays them from the WAL.
  *
  * A corrupt table triggers the same procedure immediately, because a compaction would either copy the corruption or
- * fail forever.
+ * fail forever. If files of the database were deleted, writes pause as on a full disk until those are back.
  */
 export class DbWriter {
   readonly #db: StateDb
@@ -144,13 +144,15 @@ export class DbWriter {
   }
 
   #onFailed(error: Error): void {
-    if (isDiskFull(error)) this.#onFull(error.message)
+    if (mustWait(error)) this.#onFull(error)
     else if (error instanceof CorruptionError) this.#pauseReason ??= 'corrupt'
     else this.#fatal(`writing to the state database failed: ${error.message}`, error)
   }
 
-  #onFull(reason: string): void {
-    if (!this.isFull) this.#logger.log('error', `the disk of the state database is full: ${reason}`)
+  #onFull(error: Error): void {
+    const problem =
+      error instanceof LostFilesError ? 'the state database has lost files' : 'the disk of the state database is full'
+    if (!this.isFull) this.#logger.log('error', `${problem}: ${error.message}`)
     this.#pauseReason = 'full'
     for (const action of this.#fullWaiters.splice(0)) action()
   }
@@ -165,7 +167,7 @@ export class DbWriter {
   #reopen(): void {
     this.#inFlight++
     const shouldWait = (): boolean => {
-      this.#onFull('the database cannot be reopened')
+      this.#onFull(new Error('the database cannot be reopened'))
       return !this.#closed
     }
     this.#barrier.close((release) =>
@@ -183,11 +185,11 @@ export class DbWriter {
   #onReopened(error: Error | null, corruption: StateCorruption | null): void {
     this.#inFlight--
     if (this.#closed) return this.#whenIdle?.()
-    if (error !== null && !isDiskFull(error)) {
+    if (error !== null && !mustWait(error)) {
       this.#fatal(`the state database cannot be reopened: ${error.message}`, error)
     }
     if (error !== null) {
-      this.#onFull(error.message)
+      this.#onFull(error)
       this.#reopenLater()
       return this.#notifyRepaired()
     }
@@ -202,4 +204,8 @@ export class DbWriter {
   #notifyRepaired(): void {
     for (const done of this.#repairWaiters.splice(0)) done()
   }
+}
+
+function mustWait(error: Error): boolean {
+  return isDiskFull(error) || error instanceof LostFilesError
 }

@@ -1,6 +1,6 @@
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../../common/base/ports.js'
-import { isDiskFull } from '../disk-full.js'
+import { isDiskFull, isFileMissing } from '../disk-full.js'
 import type { Files, WalFile } from '../files.js'
 
 export const WAL_DIRECTORY = 'wal'
@@ -186,7 +186,8 @@ export class WalSegments {
   #onCreateFailed({ path, bytes, error }: { path: string; bytes: number; error: unknown }): void {
     this.#creating = null
     const reason = failureMessage(`cannot create the WAL segment ${path}`, error)
-    if (!(error instanceof Error && isDiskFull(error))) this.#options.fatal(reason, error)
+    // Without its directory, the WAL waits as on a full disk. Exiting would destroy the deleted segments for good.
+    if (!(error instanceof Error && (isDiskFull(error) || isFileMissing(error)))) this.#options.fatal(reason, error)
     if (!this.#isFull) this.#options.logger.log('warn', reason)
     this.#isFull = true
     this.#cancelRetry = this.#options.clock.setTimer(RETRY_MS, () => this.#createSpare(bytes))
@@ -201,6 +202,7 @@ export class WalSegments {
       await files.syncDirectory(WAL_DIRECTORY)
       logger.log('debug', 'deleted a WAL segment', { path: segment.path })
     } catch (error) {
+      if (isFileMissing(error)) return
       fatal(failureMessage(`cannot delete the WAL segment ${segment.path}`, error), error)
     }
   }

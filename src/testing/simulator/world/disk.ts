@@ -61,6 +61,9 @@ export class SimDisk {
   /** The free space that the node measures. It is independent of `isFull`, as with a quota that `statfs` omits. */
   readonly usage: { freeBytes: number | null; reserveBytes: number } = { freeBytes: null, reserveBytes: 2 ** 20 }
 
+  /** The files that the node believes to be deleted or replaced. Their contents are not affected. */
+  lostFiles: readonly string[] = []
+
   /** Whether the next crash tears the WAL write in progress, so that only its first part survives. */
   tearNextWrite = false
 

@@ -1,0 +1,68 @@
+import type { BigIntStats } from 'node:fs'
+import { join } from 'node:path'
+import { findTwice, statIfExists } from '../lost-files.js'
+import { currentName, type ManifestTail, tableName } from './manifest.js'
+
+interface NeededFilesDeps {
+  readonly directory: string
+  readonly manifest: ManifestTail
+  /** The numbers of the live tables, from LevelDB's memory. */
+  tables(): Iterable<number>
+}
+
+/** Finds the files of an open LevelDB that have been deleted or replaced. Create a new one whenever it is reopened. */
+export class NeededFiles {
+  readonly #deps: NeededFilesDeps
+  readonly #manifestName: Promise<string | null>
+  /** How each needed file looked when it was last found intact. */
+  #seen = new Map<string, BigIntStats>()
+
+  constructor(deps: NeededFilesDeps) {
+    this.#deps = deps
+    this.#manifestName = currentName(deps.directory).catch(() => null)
+  }
+
+  findLost(): Promise<readonly string[]> {
+    return findTwice(() => this.#find())
+  }
+
+  async #find(): Promise<string[]> {
+    const tables = Array.from(this.#deps.tables(), tableName)
+    const appended = await this.#appendedFiles()
+    const lost: string[] = []
+    const seen = new Map<string, BigIntStats>()
+    for (const name of ['CURRENT', ...appended, ...tables]) {
+      const before = this.#seen.get(name)
+      const now = await statIfExists(join(this.#deps.directory, name))
+      const isReplaced = appended.includes(name) ? isAppendedFileReplaced : isFixedFileReplaced
+      const isLost = now === null || (before !== undefined && isReplaced(before, now))
+      if (isLost) lost.push(name)
+      const intact = isLost ? before : now
+      if (intact !== undefined) seen.set(name, intact)
+    }
+    this.#seen = seen
+    return lost
+  }
+
+  /** The MANIFEST and the log, which LevelDB keeps open and appends to. */
+  async #appendedFiles(): Promise<string[]> {
+    const { manifest } = this.#deps
+    const logName = await manifest.tables().then(
+      () => manifest.logName,
+      () => null,
+    )
+    return [await this.#manifestName, logName].filter((name) => name !== null)
+  }
+}
+
+function isAppendedFileReplaced(before: BigIntStats, now: BigIntStats): boolean {
+  return now.ino !== before.ino || now.size < before.size
+}
+
+/**
+ * A new inode alone proves nothing, because an exact copy is as good as the original, and some file systems renumber the
+ * files that are not open. Other changes are corruption, which the scrub finds and repairs.
+ */
+function isFixedFileReplaced(before: BigIntStats, now: BigIntStats): boolean {
+  return now.ino !== before.ino && now.size !== before.size
+}

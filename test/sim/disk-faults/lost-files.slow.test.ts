@@ -1,0 +1,65 @@
+import { describe, expect, it } from 'vitest'
+import { availabilityOf, statusSummary } from '../../../cli/output/status-tables.js'
+import { clusterItems } from '../../../src/platform/console/problems.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { type PlacementFixture, withPlacementFixture } from '../replication/placement-fixture.js'
+import { BackupWorkload } from '../store/backups.js'
+
+async function loseFiles({ cluster, sleep, untilReady }: PlacementFixture, nodes: readonly number[]): Promise<void> {
+  for (const node of nodes) {
+    await untilReady(node)
+    cluster.node(node).disk.lostFiles = ['wal/0000000001.seg']
+    await sleep(1_000)
+  }
+}
+
+describe('if one of three nodes has lost files', () => {
+  it('the others take over, and it appends nothing until the files are back', () =>
+    withPlacementFixture({ ranges: 1 }, async (fixture) => {
+      const { cluster, db, replica, sleep } = fixture
+      for (const range of [1, 2]) await db.cluster.transferLeader({ range, to: 3 })
+      await loseFiles(fixture, [3])
+      const lastIndexes = (node: number) => [1, 2].map((range) => replica(node, range)!.raft.lastIndex)
+      const before = lastIndexes(3)
+      await db.put('a', 1)
+      await db.cluster.configure({ paused: true })
+      await sleep(1_000)
+      expect(lastIndexes(3)).toEqual(before)
+      cluster.node(3).disk.lostFiles = []
+      await sleep(2_000)
+      expect(lastIndexes(3)).toEqual(lastIndexes(1))
+    }))
+
+  it('every signal says so', () =>
+    withPlacementFixture({ ranges: 1 }, async (fixture) => {
+      const { db, readiness } = fixture
+      await loseFiles(fixture, [3])
+      const status = await db.cluster.status()
+      expect(readiness(3)).toEqual({ ready: false, reason: 'data files lost' })
+      expect(statusSummary(status, null)).toMatch(/Node 3 has lost data files, such as wal.*Do not stop/)
+      expect(clusterItems(status).map(({ title }) => title)).toEqual(['Node 3 has lost data files'])
+      await expect(db.cluster.drain(1)).rejects.toThrow('node 3 has lost data files')
+    }))
+})
+
+it.each([
+  ['all three nodes have lost files', [1, 2, 3], []],
+  ['two nodes have lost files', [2, 3], []],
+  ['one node has lost files, and another is down', [3], [2]],
+])('if %s, puts and deletes are refused, and a backup succeeds', (_, lost, down) =>
+  withPlacementFixture({ ranges: 2 }, async (fixture) => {
+    const { cluster, db, sleep } = fixture
+    await db.put('a', 1)
+    await loseFiles(fixture, lost.slice(0, 1))
+    await db.put('z', 2)
+    await loseFiles(fixture, lost.slice(1))
+    for (const node of down) cluster.crash(node)
+    await sleep(5_000)
+    const refusal = { code: 'DISK_FULL', message: expect.stringContaining('were deleted or replaced') }
+    await expect(db.put('b', 1)).rejects.toMatchObject(refusal)
+    await expect(db.delete('a')).rejects.toMatchObject(refusal)
+    expect(availabilityOf(await db.cluster.status())).toBe('no majority')
+    const { manifest } = await new BackupWorkload(cluster, new SeededRandom(1)).backup().snapshot()
+    expect(manifest.chunks.reduce((sum, { records }) => sum + records, 0)).toBe(2)
+  }),
+)
