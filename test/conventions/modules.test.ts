@@ -288,6 +288,7 @@ const restrictedPackages: readonly {
       'src/app/process/subprocess/main.ts',
       'src/server/backup/stores/key.ts',
       'src/server/backup/stores/open.ts',
+      'src/server/node/machine-limits.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',
     ],

@@ -73,12 +73,15 @@ export async function startClientServer(options: {
   tls?: ListenerTls | null
   /** Connects to other nodes, in order to forward streams. */
   dialer?: Dialer
+  connectionsMax?: number
+  /** The limit of forwarded streams. */
+  forwardedMax?: number
 }): Promise<ClientServer> {
   const { handler, logger, metrics = silentMetrics, dialer = plainDialer } = options
   const sessions = new Set<ClientSession>()
   const load = new ClientLoad()
   const unary = new UnaryDispatcher(logger)
-  const forwarder = new StreamForwarder(new GrpcConnector({ dialer }))
+  const forwarder = new StreamForwarder(new GrpcConnector({ dialer }), options.forwardedMax)
   const health = new HealthService()
   let isStopping = false
 

@@ -23,9 +23,10 @@ interface ForwardingDeps {
 /** Forwards the streams that ask for another node, and limits their number. */
 export class StreamForwarder {
   readonly #connector: GrpcConnector
-  readonly #streams = new FairPool(STREAMS_MAX)
+  readonly #streams: FairPool
 
-  constructor(connector: GrpcConnector) {
+  constructor(connector: GrpcConnector, streamsMax = STREAMS_MAX) {
+    this.#streams = new FairPool(streamsMax)
     this.#connector = connector
   }
 

@@ -12,8 +12,6 @@ import type { Authenticate } from '../../common/security/credentials.js'
 import { CHALLENGE, credentialsOf, withTls } from '../../common/security/http.js'
 import type { Readiness } from './readiness.js'
 
-/** Above this limit, the server closes a connection that has never sent data, or else the oldest one. */
-const CONNECTIONS_MAX = 128
 const REQUEST_MS_MAX = 5_000
 const HEADER_BYTES_MAX = 8 * 1024
 /** The response of /readyz lists at most this many ranges. */
@@ -39,13 +37,15 @@ interface MonitoringServerDeps {
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly authenticate: Authenticate
+  /** Above this limit, the server closes a connection that has never sent data, or else the oldest one. */
+  readonly connectionsMax: number
 }
 
 /** Starts the HTTP server for monitoring: /livez, /readyz, /metrics. Rejects with the error of `listen`. */
 export async function startMonitoringServer(
   address: HostPort,
   source: MonitoringSource,
-  { logger, tls, authenticate }: MonitoringServerDeps,
+  { logger, tls, authenticate, connectionsMax }: MonitoringServerDeps,
 ): Promise<MonitoringServer> {
   const listener = getRequestListener(createRoutes(source, authenticate, logger).fetch, {
     // The node may be embedded in the user's process, whose global Request and Response must not be replaced.
@@ -62,7 +62,7 @@ export async function startMonitoringServer(
   server.on('connection', (socket) => {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-    if (sockets.size > CONNECTIONS_MAX) (firstSilent(sockets) ?? sockets.values().next().value!).destroy()
+    if (sockets.size > connectionsMax) (firstSilent(sockets) ?? sockets.values().next().value!).destroy()
   })
   server.headersTimeout = REQUEST_MS_MAX
   await new Promise<void>((resolve, reject) => {

@@ -32,6 +32,7 @@ import { UnaryService } from '../unary.js'
 import { resolveCacheBytes } from './cache-size.js'
 import { CleanShutdown } from './clean-shutdown.js'
 import { checkLocality, siteOf } from './locality.js'
+import { connectionLimitsFor, machineWarnings, readMachineLimits } from './machine-limits.js'
 import { type OpenNode, openNode } from './open-node.js'
 import { killOnFatal, newIncarnationId, realClock } from './real-ports.js'
 import { RejectionHandler } from './rejection-handler.js'
@@ -276,6 +277,9 @@ async function startComponents(
   const fatal = options.fatal ?? killOnFatal(logger)
   const incarnation = newIncarnationId()
   const { dataDir } = options
+  const machine = await readMachineLimits(dataDir)
+  for (const warning of machineWarnings(machine, options.cacheBytes)) logger.log('warn', warning)
+  const connectionLimits = connectionLimitsFor(machine)
   const peerAddress = formatAddress(configured.peerAdvertise ?? configured.peerListen)
   let localClientAddress = ''
   const security = await openSecurity({
@@ -371,11 +375,13 @@ async function startComponents(
           logger,
           tls,
           authenticate: security.authenticateMonitor,
+          connectionsMax: connectionLimits.monitoring,
         })
   if (http !== null) cleanups.push(() => http.close())
   const addressVerifier = new AddressVerifier()
   const peerServer = await startPeerServer({
     ...configured.peerListen,
+    connectionsMax: connectionLimits.peers,
     tls,
     logger,
     handler: {
@@ -414,6 +420,8 @@ async function startComponents(
   })
   const clientServer = await startClientServer({
     ...configured.listen,
+    connectionsMax: connectionLimits.clients,
+    forwardedMax: connectionLimits.forwarded,
     dialer,
     tls,
     logger,

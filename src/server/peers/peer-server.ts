@@ -35,6 +35,7 @@ export async function startPeerServer(options: {
   handler: PeerHandler
   logger: Logger
   tls?: ListenerTls | null
+  connectionsMax?: number
 }): Promise<PeerServer> {
   const { handler, logger } = options
   const problems = new ProblemLog(logger)

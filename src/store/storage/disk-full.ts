@@ -2,11 +2,12 @@ import type { Wal } from './types.js'
 
 /**
  * Whether the error or its cause means that the disk is full. LevelDB reports the errno only as part of the message.
+ * A quota, or a limit on the size of files, has the same effect.
  */
 export function isDiskFull(error: Error): boolean {
   const { code } = error as NodeJS.ErrnoException
-  if (code === 'ENOSPC' || code === 'EDQUOT') return true
-  if (/No space left on device|Disk quota exceeded/.test(error.message)) return true
+  if (code === 'ENOSPC' || code === 'EDQUOT' || code === 'EFBIG') return true
+  if (/No space left on device|Disk quota exceeded|File too large/.test(error.message)) return true
   return error.cause instanceof Error && isDiskFull(error.cause)
 }
 
