@@ -210,8 +210,12 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const unread: Span[] = reverse ? visibleSpans(scan).toReversed() : [...visibleSpans(scan)]
     let pageRows = scan.limit <= SCANNED_ROWS_MAX ? scan.limit : FIRST_PAGE_ROWS
     this.reads.countScan()
-    const pages = this.reads.readAhead()
-    for (let remaining = scan.limit; remaining > 0 && unread.length > 0; ) {
+    let remaining = scan.limit
+    const visibleRows = (page: CoveredPage) => withoutWaiters(withOwnWrites(page, own, reverse), scan)
+    const pages = this.reads.readAhead((page) =>
+      page.rows.length + own.length < remaining ? null : (visibleRows(page)[remaining - 1]?.key ?? null),
+    )
+    while (remaining > 0 && unread.length > 0) {
       const span = unread.shift()!
       // The stored rows that this transaction has deleted do not count towards the limit.
       const deleted = own.filter(({ kind, key }) => kind === 'delete' && contains(span, key)).length
@@ -219,7 +223,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       const page = await this.#track(() => pages.read({ ...span, reverse, keysOnly, limit }))
       if (page.rows.length > 0) pageRows *= 4
       unread.unshift(...difference(span, [page.covered]))
-      const rows = withoutWaiters(withOwnWrites(page, own, reverse), scan).slice(0, remaining)
+      const rows = visibleRows(page).slice(0, remaining)
       remaining -= rows.length
       yield rows
     }

@@ -2,7 +2,7 @@ import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
-import { mergeSpans } from '../../common/base/span.js'
+import { contains, keySpan, mergeSpans } from '../../common/base/span.js'
 import { chargedBytes, describeExcess } from '../../common/protocol/batch-size.js'
 import { spanOfCondition } from '../../common/protocol/conditions.js'
 import { firstOverdueVersion, type Row } from '../../common/protocol/rows.js'
@@ -26,12 +26,28 @@ type FreshObservation = Observation & ReadStamp
 /** The reads that were called in one tick, or while the previous round was running. */
 interface Round {
   readonly keys: Set<Key>
-  readonly pages: PageRequest[]
+  readonly pages: PageRead[]
   readonly done: Promise<readonly CoveredPage[]>
 }
 
 /** A page with the part of the requested span for which it has all rows. */
 export type CoveredPage = Page & { readonly covered: Span }
+
+/** Returns the key at which a scan reaches its limit, or null if it needs the whole page. */
+type FindLastKey = (page: CoveredPage) => Key | null
+
+interface PageRead {
+  readonly request: PageRequest
+  readonly findLastKey: FindLastKey
+}
+
+/** Drops what comes after `lastKey` in the order of the scan, so that changes there cause no conflict. */
+function endAt(page: CoveredPage, lastKey: Key, { reverse }: PageRequest): CoveredPage {
+  const { start, end } = page.covered
+  const covered = reverse ? { start: lastKey, end } : { start, end: keySpan(lastKey).end }
+  const rows = page.rows.filter(({ key }) => contains(covered, key))
+  return { ...page, rows, count: rows.length, covered }
+}
 
 /** The condition of an empty page needs no version. So a run of them is one condition, however many ranges it crosses. */
 function joinEmptySpans(conditions: readonly ScanCondition[]): ScanCondition[] {
@@ -118,23 +134,23 @@ export class ReadSet {
    * Returns the reader for the pages of one scan. Plain probes find out how many ranges are empty, and one round then
    * reads them all. So the ranges behind the first row cause no conflicts, and earlier reads are repeated only once.
    */
-  readAhead(): ReadAhead<CoveredPage> {
+  readAhead(findLastKey: FindLastKey): ReadAhead<CoveredPage> {
     const readEmptyRanges = async (request: PageRequest) => {
       const { timeout, signal, orderedAfter } = this.#callOptions()
       const empty = await findEmptyRanges(this.#core, request, { timeout, signal, orderedAfter })
       const read = async ({ unread }: PageAhead) => ({
         unread,
-        page: await this.#page({ ...request, ...unread, limit: 1 }),
+        page: await this.#page({ request: { ...request, ...unread, limit: 1 }, findLastKey: () => null }),
       })
       return Promise.all(empty.map(read))
     }
-    return new ReadAhead({ read: (request) => this.#page(request), readEmptyRanges })
+    return new ReadAhead({ read: (request) => this.#page({ request, findLastKey }), readEmptyRanges })
   }
 
-  async #page(request: PageRequest): Promise<CoveredPage> {
+  async #page(read: PageRead): Promise<CoveredPage> {
     const round = this.#joinRound()
     const index = round.pages.length
-    round.pages.push(request)
+    round.pages.push(read)
     return (await round.done)[index]!
   }
 
@@ -161,7 +177,7 @@ export class ReadSet {
     const fresh: FreshObservation[] = []
     const [, ...pages] = await Promise.all([
       this.#fetchRows(keys, fresh),
-      ...round.pages.map((request) => this.#fetchPage(request, fresh)),
+      ...round.pages.map((read) => this.#fetchPage(read, fresh)),
     ])
     if (this.#scannedRows > SCANNED_ROWS_MAX)
       throw tooLarge(`${this.#scannedRows} rows of scans, expected at most ${SCANNED_ROWS_MAX}`)
@@ -195,19 +211,23 @@ export class ReadSet {
     for (const [index, key] of keys.entries()) this.#rows.set(key, rows[index]!)
   }
 
-  async #fetchPage(request: PageRequest, fresh: FreshObservation[]): Promise<CoveredPage> {
+  async #fetchPage({ request, findLastKey }: PageRead, fresh: FreshObservation[]): Promise<CoveredPage> {
     // Reading ahead must not exceed the limit, since the caller may stop before it.
     const limit = Math.min(request.limit, Math.max(1, SCANNED_ROWS_MAX - this.#scannedRows))
-    const { page, stamp } = await this.#stampedPage({ ...request, limit })
+    const { page: fetched, stamp } = await this.#stampedPage({ ...request, limit })
     const { start, end, reverse } = request
-    const covered = reverse ? { start: page.resume ?? start, end } : { start, end: page.resume ?? end }
+    const { resume } = fetched
+    const whole = { ...fetched, covered: reverse ? { start: resume ?? start, end } : { start, end: resume ?? end } }
+    const lastKey = findLastKey(whole)
+    const page = lastKey === null ? whole : endAt(whole, lastKey, request)
+    const { covered } = page
     const keys = page.rows.map(({ key }) => key)
     const bounds = { key: covered.start, end: covered.end }
     this.#scanConditions.push({ kind: 'span', ...bounds, count: keys.length, since: stamp.version, keys })
     this.#scannedRows += keys.length
     this.scansValidBefore = lowestBound([this.scansValidBefore, firstOverdueVersion(page.rows)])
     fresh.push({ ...stamp, span: covered })
-    return { ...page, covered }
+    return page
   }
 
   async #repeatGet({ keys }: { readonly keys: readonly Key[] }): Promise<void> {
