@@ -217,6 +217,7 @@ describe('the metrics of a node', () => {
         diskSpace: {},
         wal: {},
         snapshots: {},
+        lostFiles: [],
         transactions: {},
       } as never),
     )
