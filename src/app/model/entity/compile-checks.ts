@@ -22,8 +22,11 @@ export type Without<T extends AnyObject, Advice extends string> = AnyObject & { 
  */
 export type Checked<T> = string extends keyof T ? T : unknown
 
-/** `Advice` if the function `F` can return a promise. */
-export type IfAsync<F, Advice> = F extends (...args: never) => infer Returned ? IfThenable<Returned, Advice> : never
+/**
+ * `Advice` if the function `F` can return a promise. Without the brackets, the compiler would consult the constraint of `F`.
+ * That is circular if this type is a part of it, which the compiler reports or not depending on the order of the files.
+ */
+export type IfAsync<F, Advice> = [F] extends [(...args: never) => infer Returned] ? IfThenable<Returned, Advice> : never
 
 /** `Advice` if a `T` can be awaited. `any` does not count. */
 type IfThenable<T, Advice> = unknown extends T ? never : T extends { then(...args: never): unknown } ? Advice : never
