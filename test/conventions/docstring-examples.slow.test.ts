@@ -9,9 +9,9 @@ const PRELUDE = `
 import express from 'express'
 import { expect } from 'vitest'
 import { connect, initCluster, outsideTransaction } from 'holdfast'
-import { check, cloneValue, consumer, createApp, entity, RejectedError, task, graph } from 'holdfast/app'
+import { checkApp, cloneValue, consumer, createApp, entity, RejectedError, task, graph } from 'holdfast/app'
 import { expose, exposeList, deleteApp, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
-import { fromNodeHandler, limit } from 'holdfast/app'
+import { type AuthenticateContext, fromNodeHandler, limit, RunOutcomeError } from 'holdfast/app'
 import { workflow, CancelledError, StepFailedError } from 'holdfast/app'
 import { startNode } from 'holdfast-server'
 import session from 'express-session'
@@ -34,7 +34,7 @@ const counter = app.entity(Counter, 'visits')
 const price = task('price', (_, item: string) => item.length)
 const total = task('total', (_, ...prices: number[]) => prices.length)
 const quote = graph('quote', (w, items: string[]) => w.run(total, items.length))
-declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
+declare const ctx: import('holdfast/app').EntityContext<{ balance: number }, {}>
 declare const w: import('holdfast/app').GraphBuilder
 declare const mail: { send(user: string, text: string): void }
 declare const amount: number, seed: number, password: string

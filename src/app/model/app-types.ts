@@ -254,7 +254,6 @@ export interface HandleMethods<S, E, C, V, By = 'any'> {
    * @example
    * ```ts
    * for await (const { revision, value } of counter.watch('count')) console.log(revision, value)
-   * for await (const { value } of room.watch(['page', 2], { signal })) console.log(value)
    * ```
    */
   watch<Name extends keyof V & string>(

@@ -124,7 +124,7 @@ const STUCK_MS = 20_000
  * @throws HoldfastError `NOT_FOUND` if there is no such app.
  * @example
  * ```ts
- * const { problems } = await check(db, 'site', { entities: [Counter] })
+ * const { problems } = await checkApp(db, 'site', { entities: [Counter] })
  * ```
  */
 export function checkApp(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
