@@ -77,7 +77,7 @@ const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; cha
 const SENDER = Symbol.for('holdfast.sender')
 const TRACEPARENT = Symbol.for('holdfast.traceparent')
 
-/** Implements the `Context` that handlers receive. It records their events, timers and messages in a commit. */
+/** Implements the `EntityContext` that handlers receive. It records their events, timers and messages in a commit. */
 export class HandlerContext {
   readonly id: string
   readonly state: unknown

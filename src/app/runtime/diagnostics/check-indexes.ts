@@ -38,7 +38,7 @@ interface IndexCheckDeps {
 }
 
 /**
- * Verifies the indexes that the user has declared for one entity type, as a part of `check`.
+ * Verifies the indexes that the user has declared for one entity type, as a part of `checkApp`.
  *
  * An entity's index entries are stored twice: as the rows that queries read, and as a recorded copy in the entity's
  * shard, from which its host knows what to delete when the state changes. So there are two comparisons. `addEntity`

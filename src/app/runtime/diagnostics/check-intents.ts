@@ -9,7 +9,7 @@ import { allSteps, type RunState } from '../../model/workflow/state/run.js'
  * result row. The step is in doubt from its start until the run knows whether the transaction committed. So every
  * running step must have an intent row, no other step may, and only a step in doubt may have a result row.
  *
- * `check` adds all rows of a shard first, and then calls `finish` for each entity.
+ * `checkApp` adds all rows of a shard first, and then calls `finish` for each entity.
  */
 export class IntentCheck {
   readonly #rows = new Map<string, IntentKey[]>()

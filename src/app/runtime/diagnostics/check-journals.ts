@@ -18,7 +18,7 @@ interface StoredRound {
 /**
  * Checks that the journals of a shard belong to its runs, and that each unfinished run has a complete journal.
  *
- * `check` adds all journal rows of a shard first, and then calls `finish` for each entity.
+ * `checkApp` adds all journal rows of a shard first, and then calls `finish` for each entity.
  */
 export class JournalCheck {
   readonly #rounds = new Map<string, StoredRound[]>()

@@ -8,7 +8,7 @@ import {
 import type { RunState } from '../../model/workflow/state/run.js'
 
 /**
- * Verifies the output of one shard's workflow runs, as a part of `check`.
+ * Verifies the output of one shard's workflow runs, as a part of `checkApp`.
  *
  * Rows arrive newest first, and before the logs of their runs.
  */

@@ -80,7 +80,7 @@ export interface CheckedEntity {
   readonly exists: boolean
   /** The revision of the entity's last commit. */
   readonly revision: number
-  /** The current state, or undefined if the entity's definition was not passed to `check`. */
+  /** The current state, or undefined if the entity's definition was not passed to `checkApp`. */
   readonly state: unknown
   /** The messages in the entity's outbox. If a receiver has already run one, its `id` is in that receiver's `calls`. */
   readonly messages: readonly (Message & { readonly id: string })[]
@@ -131,7 +131,7 @@ export function checkApp(db: Holdfast, app: string, options: CheckOptions = {}):
   return checkForRepair(db, app, options, () => {})
 }
 
-/** Like `check`, but also reports each index that `holdfast app check --repair` has to rebuild. */
+/** Like `checkApp`, but also reports each index that `holdfast app check --repair` has to rebuild. */
 export async function checkForRepair(
   db: Holdfast,
   app: string,
