@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { DECOMMISSION, DRAIN, withEvacuation } from '../admin/evacuation.js'
+import { expectOneRelease } from '../admin/releases.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { address, type ClusterOptions, integer } from '../input/arguments.js'
@@ -82,6 +83,7 @@ It fails while a node runs an older release, and does nothing if the format has 
     examples: ['holdfast node finalize-upgrade'],
   }).action((options: ClusterOptions) =>
     withCluster(context, options, async (db) => {
+      expectOneRelease(await db.cluster.status())
       await db.cluster.finalizeUpgrade()
       await writeResult(context.terminal, options, { finalized: true }, 'the upgrade is finalized')
     }),

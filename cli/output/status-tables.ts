@@ -98,11 +98,13 @@ function placementNote(report: PlacementReport | null): string {
   return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacementState(report)}` : ''
 }
 
-function lostFilesNote({ nodes }: ClusterStatus): string {
-  return nodes
+function lostFilesNote(status: ClusterStatus): string {
+  const notes = status.nodes
     .filter((node) => nodeState(node) === 'files lost')
     .map(({ id, lostFiles = [] }) => `\nNode ${id} has lost data files, such as ${lostFiles[0]}. ${LOST_FILES_ADVICE}`)
-    .join('')
+  if (notes.length > 0 && availabilityOf(status) === 'no majority')
+    notes.push('\nToo few nodes have their files, so the cluster refuses writes.')
+  return notes.join('')
 }
 
 function catchUpNote({ nodes }: ClusterStatus): string {

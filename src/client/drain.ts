@@ -77,7 +77,9 @@ function whyUnsafe(node: number, observation: Observation): HoldfastError | null
   }
   if (ranges.length === 0) return null
   const problem = `without node ${node}, ${listRanges(ranges)} would have no majority: ${[...causes].join(', ')}`
-  const advice = 'Do not stop the node until that is resolved. To drain it anyway and accept an outage, use --force'
+  const isAnotherDrained = [...observation.memberships].some(([id, each]) => id !== node && each === 'draining')
+  const cancel = isAnotherDrained ? ' If a drained node is back in service, run `holdfast node drain N --cancel`.' : ''
+  const advice = `Do not stop the node until that is resolved.${cancel} To drain it anyway and accept an outage, use --force`
   return new HoldfastError('FAILED_PRECONDITION', `${problem}. ${advice} (in the SDK, force: true)`)
 }
 

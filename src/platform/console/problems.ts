@@ -4,6 +4,7 @@ import type { EntityCategory } from '../../app/model/entity/definition.js'
 import { type Problem, type ProblemKind, problemTitle } from '../../app/runtime/diagnostics/problems.js'
 import { typeLabel } from '../../app/runtime/storage/inspect/lists.js'
 import { clockProblems } from '../../client/clock-problems.js'
+import type { PlacementReport } from '../../client/index.js'
 import { type ClusterStatus, LOST_FILES_ADVICE, nodeState } from '../../client/status.js'
 import { type Content, html } from './html.js'
 import { count, dim, link, PATHS, urlOf, withCode, withoutChildIds } from './layout.js'
@@ -119,6 +120,19 @@ export function entityLink(
   )
 }
 
+/** A drain outlasts restarts, and blocks the drain of another node, so one that was forgotten must be seen. */
+export function drainItems({ nodes }: Pick<PlacementReport, 'nodes'>): AttentionItem[] {
+  return nodes
+    .filter(({ membership }) => membership === 'draining')
+    .map(({ id }) => ({
+      tone: 'warn',
+      title: `Node ${id} is drained`,
+      place: '',
+      cause: withCode(`It leads no range. Once it is back in service, run \`holdfast node drain ${id} --cancel\`.`),
+      repair: { label: 'Show placement', url: '/placement' },
+    }))
+}
+
 export function clusterItems({ nodes, ranges, replication }: ClusterStatus): AttentionItem[] {
   const items: AttentionItem[] = nodes
     .filter(({ up }) => !up)
@@ -126,7 +140,9 @@ export function clusterItems({ nodes, ranges, replication }: ClusterStatus): Att
       tone: 'bad',
       title: `Node ${id} is unreachable`,
       place: address,
-      cause: withCode(`Start it again. If it is lost, run \`holdfast node decommission ${id}\`.`),
+      cause: withCode(
+        `Start it again. If its data is lost, see \`holdfast node rejoin --help\`. To remove it for good, add a node, and run \`holdfast node decommission ${id}\`.`,
+      ),
       repair: { label: 'Show the node', url: urlOf(PATHS.node, { id }) },
     }))
   for (const { id, address } of nodes.filter((node) => nodeState(node) === 'files lost')) {

@@ -58,7 +58,9 @@ it.each([
     const refusal = { code: 'DISK_FULL', message: expect.stringContaining('were deleted or replaced') }
     await expect(db.put('b', 1)).rejects.toMatchObject(refusal)
     await expect(db.delete('a')).rejects.toMatchObject(refusal)
-    expect(availabilityOf(await db.cluster.status())).toBe('no majority')
+    const status = await db.cluster.status()
+    expect(availabilityOf(status)).toBe('no majority')
+    expect(statusSummary(status, null)).toContain('the cluster refuses writes')
     const { manifest } = await new BackupWorkload(cluster, new SeededRandom(1)).backup().snapshot()
     expect(manifest.chunks.reduce((sum, { records }) => sum + records, 0)).toBe(2)
   }),

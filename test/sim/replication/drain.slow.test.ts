@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { drainItems } from '../../../src/platform/console/problems.js'
 import { RANGES, SLOW_SNAPSHOTS, underLoad, writeBacklog } from './backlog.js'
 import { type PlacementFixture, withPlacementFixture } from './placement-fixture.js'
 
@@ -82,7 +83,7 @@ describe('a drain is allowed', () => {
       cluster.crash(5)
       await sleep(5_000)
       await db.cluster.drain(1)
-      await expect(db.cluster.drain(2)).rejects.toThrow('node 1 is drained, node 5 is down')
+      await expect(db.cluster.drain(2)).rejects.toThrow(/node 1 is drained, node 5 is down.*drain N --cancel/)
     }))
 
   it('in a cluster of two only with force, and can always be cancelled', () =>
@@ -103,6 +104,15 @@ it('of two concurrent drains, at most one succeeds and stays', () =>
     const expected = results.map(({ status }) => (status === 'fulfilled' ? 'draining' : 'active'))
     expect(expected).toContain('active')
     expect(await memberships(fixture)).toEqual([...expected, 'active'])
+  }))
+
+it('the console shows a drain until it is cancelled', () =>
+  withPlacementFixture({ ranges: RANGES }, async ({ db }) => {
+    const titles = async () => drainItems(await db.cluster.placement()).map(({ title }) => title)
+    await db.cluster.drain(1)
+    expect(await titles()).toEqual(['Node 1 is drained'])
+    await db.cluster.recommission(1)
+    expect(await titles()).toEqual([])
   }))
 
 it('a repeated drain is refused once another node has failed, and the node stays drained', () =>

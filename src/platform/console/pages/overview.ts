@@ -15,10 +15,11 @@ import {
 } from '../figures.js'
 import type { Content } from '../html.js'
 import { count, note, PATHS, type Page, section, tiles, urlOf, withCode } from '../layout.js'
-import { type AttentionItem, attentionItem, attentionList, clusterItems } from '../problems.js'
+import { type AttentionItem, attentionItem, attentionList, clusterItems, drainItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
 import { nodesTable } from './cluster.js'
 
+const PLACEMENT_TIMEOUT_MS = 500
 const NO_APPS =
   'There is no app to show yet. For a busy example, run `npm run demo -- orders` in a clone of Holdfast. ' +
   'For your own, run `holdfast new my-app`.'
@@ -54,7 +55,10 @@ export async function overviewPage(request: ConsoleRequest): Promise<Page> {
 async function readCluster({ db }: ConsoleRequest) {
   try {
     const status = await db.cluster.status()
-    return { status, time: Date.now(), items: clusterItems(status) }
+    const time = Date.now()
+    // The report needs a leader of the meta range. The page must not wait for one.
+    const placement = await db.cluster.placement({ timeout: PLACEMENT_TIMEOUT_MS }).catch(() => ({ nodes: [] }))
+    return { status, time, items: [...clusterItems(status), ...drainItems(placement)] }
   } catch (error) {
     if (error instanceof HoldfastError && ['PERMISSION_DENIED', 'UNAUTHENTICATED'].includes(error.code)) throw error
     const item: AttentionItem = {

@@ -1,0 +1,20 @@
+import type { ClusterStatus } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { isNewerLibrary } from '../../src/platform/deploy/library-version.js'
+
+/**
+ * Checks that a rolling upgrade has reached every node that answers. The cluster itself refuses to finalize only if the
+ * replicated format changes, which most releases leave alone.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if a node runs an earlier minor version than another.
+ */
+export function expectOneRelease({ nodes }: Pick<ClusterStatus, 'nodes'>): void {
+  const versions = nodes.map(({ softwareVersion }) => softwareVersion).filter((version) => version !== undefined)
+  for (const { id, softwareVersion } of nodes) {
+    if (softwareVersion === undefined) continue
+    const newer = versions.find((version) => isNewerLibrary(version, softwareVersion))
+    if (newer === undefined) continue
+    const problem = `node ${id} runs an older release, ${softwareVersion}, so nothing was finalized`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade it to ${newer} first`)
+  }
+}
