@@ -41,10 +41,10 @@ async function startLimited(ulimit: string) {
   await vi.waitFor(() => initCluster(node.client), WAIT)
   const db = await fixture.connect([node])
   await db.put('first', 1)
-  return { child, db, addresses: [node.client, node.peer, http], log: () => log }
+  return { child, node, db, addresses: [node.client, node.peer, http], log: () => log }
 }
 
-/** Opens a connection that the node has no reason to close. Resolves once the node has answered or refused it. */
+/** Opens a connection that makes no call. Resolves once the node has answered or refused it. */
 function occupy(address: string): Promise<unknown> {
   const [host, port] = address.split(':')
   const socket = createConnection({ host, port: Number(port) }).on('error', () => {})
@@ -55,12 +55,14 @@ function occupy(address: string): Promise<unknown> {
 
 describe.skipIf(process.platform !== 'linux')('on Linux, a node warns at its start, and survives', () => {
   it('more connections than it may open files', async () => {
-    const { child, db, addresses, log } = await startLimited('-n 256')
+    const { child, node, db, addresses, log } = await startLimited('-n 256')
     for (const address of addresses) for (let count = 0; count < 260; count++) await occupy(address)
     // These writes need new WAL segments.
     for (let count = 0; count < 40; count++) await db.put('large', randomBytes(1_000_000))
+    const newClient = await fixture.connect([node])
+    expect(await newClient.get('first')).toBe(1)
     expect(log()).toContain('the limit of open files is 256')
-    expect(log()).toContain('64 connections are open, the maximum')
+    expect(log()).toMatch(/64 connections are open on port \d+, the maximum/)
     expect(child.exitCode ?? child.signalCode).toBeNull()
   })
 

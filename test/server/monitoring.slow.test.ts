@@ -124,6 +124,21 @@ describe('the monitoring server', () => {
     expect(await readText(socket)).toMatch(/^HTTP\/1.1 200 /)
   })
 
+  test('answers a probe while others hold all connections with unfinished requests', async () => {
+    const node = await fixture.node()
+    const http = await startWithHttp(node)
+    const [host, port] = http.split(':')
+    for (let count = 0; count < 140; count++) {
+      const socket = net.connect(Number(port), host).on('error', () => {})
+      onTestFinished(() => void socket.destroy())
+      // The response shows that the server has read the start of the second request too.
+      socket.write('GET /readyz HTTP/1.1\r\nHost: node\r\n\r\nP')
+      await once(socket, 'data')
+    }
+    expect((await httpRequest(http, '/livez')).status).toBe(200)
+    expect(await node.lines.find(/connections are open/)).toContain(`on port ${port}`)
+  })
+
   test('keeps serving despite garbage and silent connections', async () => {
     const http = await startWithHttp(await fixture.node())
     const [host, port] = http.split(':')

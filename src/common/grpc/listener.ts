@@ -47,42 +47,61 @@ export async function listen(options: {
   // arbitrary text.
   if (tls && !(process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY))
     grpc.setLogVerbosity(grpc.logVerbosity.NONE)
-  /** The TLS connections on which no call has been authenticated yet, oldest first. */
-  const unauthenticated = new Set<string>()
+  /**
+   * The connections on which no call has been accepted yet, oldest first. They are evicted first, so that port scanners
+   * and hung programs cannot lock out real clients.
+   */
+  const unused = new Set<string>()
   const admitted: Admit = async (credentials, path) => {
     const principal = await admit!(credentials, path)
-    unauthenticated.delete(credentials.from)
+    unused.delete(credentials.from)
     return principal
+  }
+  const acceptEveryCall: grpc.ServerInterceptor = (_method, call) => {
+    unused.delete(call.getPeer())
+    return call as grpc.ServerInterceptingCall
   }
   const server = new grpc.Server({
     ...serverOptions,
-    interceptors: admit === undefined ? [] : [authInterceptor(admitted), ...(options.interceptors ?? [])],
+    interceptors:
+      admit === undefined ? [acceptEveryCall] : [authInterceptor(admitted), ...(options.interceptors ?? [])],
   })
   options.addServices(server)
   // `TlsAcceptor` terminates TLS before a connection is injected, so grpc-js itself needs no credentials.
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const sockets = new Map<string, net.Socket>()
   const tlsAcceptor = tls && new TlsAcceptor(tls, 'h2', (socket) => injector.injectConnection(socket))
+  const forget = (name: string): void => {
+    sockets.delete(name)
+    unused.delete(name)
+  }
+  // A socket emits 'close' only later, and must not be chosen again meanwhile.
+  const evict = (name: string): void => {
+    sockets.get(name)?.destroy()
+    forget(name)
+  }
   const acceptor = net.createServer({ noDelay: true }, (socket) => {
     const name = addressOf(socket)
     if (sockets.size >= connectionsMax) {
-      const silent = firstSilent(sockets.values())
-      const evicted = silent ?? newestOfBusiestHost(sockets.values(), socket)
-      const source = silent === undefined ? addressOf(evicted) : 'one that has never sent data'
-      logger.log('warn', `${connectionsMax} connections are open, the maximum: ${source} is disconnected`)
-      evicted.destroy()
-      if (evicted === socket) return
+      const [oldestUnused] = unused
+      const evicted = oldestUnused ?? addressOf(newestOfBusiestHost(sockets.values(), socket))
+      const source = oldestUnused === undefined ? evicted : 'one that has never made a call'
+      const problem = `${connectionsMax} connections are open on port ${socket.localPort}, the maximum`
+      logger.log('warn', `${problem}: ${source} is disconnected. ${remedyFor(connectionsMax)}`)
+      if (evicted === name) return void socket.destroy()
+      evict(evicted)
     }
     sockets.set(name, socket)
-    socket.on('close', () => sockets.delete(name))
+    unused.add(name)
+    socket.on('close', () => {
+      if (sockets.get(name) === socket) forget(name)
+    })
     socket.on('error', (error) => logger.log('debug', `connection of ${name} failed: ${error.message}`))
     if (!tlsAcceptor) return injector.injectConnection(socket)
     tlsAcceptor.handleConnection(socket)
-    socket.on('close', () => unauthenticated.delete(name))
-    if (admit === undefined || unauthenticated.add(name).size <= UNAUTHENTICATED_MAX) return
-    const [oldest] = unauthenticated
-    unauthenticated.delete(oldest!)
-    sockets.get(oldest!)?.destroy()
+    if (admit === undefined || unused.size <= UNAUTHENTICATED_MAX) return
+    const [oldest] = unused
+    evict(oldest!)
   })
   await new Promise<void>((resolve, reject) => {
     acceptor.once('error', reject)
@@ -116,6 +135,12 @@ export async function listen(options: {
   }
 }
 
+/** A limit is below the default only if the process may open too few files. */
+function remedyFor(connectionsMax: number): string {
+  const remedy = 'Find out who holds them (ss -tn)'
+  return connectionsMax < CONNECTIONS_MAX ? `${remedy}, or raise the limit of open files (ulimit -Hn)` : remedy
+}
+
 /** Chooses the connection to close so that one host cannot lock out the others. In a tie, that is the new one. */
 function newestOfBusiestHost(open: Iterable<net.Socket>, arrived: net.Socket): net.Socket {
   const counts = new Map<string | undefined, number>()
@@ -127,13 +152,4 @@ function newestOfBusiestHost(open: Iterable<net.Socket>, arrived: net.Socket): n
     if (count >= busiest.count) busiest = { socket, count }
   }
   return busiest.socket
-}
-
-/**
- * Finds a connection that has sent nothing yet. Such connections are evicted first, so that port scanners, health
- * probes and hung programs cannot lock out real clients.
- */
-export function firstSilent(sockets: Iterable<net.Socket>): net.Socket | undefined {
-  for (const socket of sockets) if (socket.bytesRead === 0) return socket
-  return undefined
 }

@@ -4,7 +4,6 @@ import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Logger } from '../../common/base/ports.js'
-import { firstSilent } from '../../common/grpc/listener.js'
 import { formatAddress, type HostPort } from '../../common/process/addresses.js'
 import { processMetrics } from '../../common/process/process-metrics.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
@@ -37,7 +36,7 @@ interface MonitoringServerDeps {
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly authenticate: Authenticate
-  /** Above this limit, the server closes a connection that has never sent data, or else the oldest one. */
+  /** Above this limit, the server closes the oldest connection. A probe is the newest, so it gets through. */
   readonly connectionsMax: number
 }
 
@@ -62,7 +61,12 @@ export async function startMonitoringServer(
   server.on('connection', (socket) => {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-    if (sockets.size > connectionsMax) (firstSilent(sockets) ?? sockets.values().next().value!).destroy()
+    if (sockets.size <= connectionsMax) return
+    const [oldest] = sockets
+    sockets.delete(oldest!)
+    oldest!.destroy()
+    const problem = `${connectionsMax} connections are open on port ${socket.localPort}, the maximum`
+    logger.log('warn', `${problem}: the oldest is disconnected. Find out who holds them (ss -tn)`)
   })
   server.headersTimeout = REQUEST_MS_MAX
   await new Promise<void>((resolve, reject) => {
