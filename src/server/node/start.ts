@@ -378,6 +378,7 @@ async function startComponents(
           connectionsMax: connectionLimits.monitoring,
         })
   if (http !== null) cleanups.push(() => http.close())
+  const statusBeforeOpen = () => (membership.identity.cluster === null ? null : 'starting')
   const addressVerifier = new AddressVerifier()
   const peerServer = await startPeerServer({
     ...configured.peerListen,
@@ -385,7 +386,7 @@ async function startComponents(
     tls,
     logger,
     handler: {
-      identity: () => open?.peers.identity ?? null,
+      identity: () => open?.peers.identity ?? statusBeforeOpen(),
       admit: async ({ info, incarnation: peerIncarnation, history, duplicate }) => {
         await addressVerifier.check({ info, incarnation: peerIncarnation }, dialer)
         await peerIncarnations.admit({ node: info.node, incarnation: peerIncarnation, history, duplicate: duplicate() })
@@ -412,7 +413,6 @@ async function startComponents(
   cleanups.push(async () => {
     if (open !== null) await shutdown.trackClose(() => open!.close())
   })
-  const statusBeforeOpen = () => (membership.identity.cluster === null ? null : 'starting')
   const unary: UnaryService = new UnaryService({
     dialer,
     endpoint: () => localClientAddress,

@@ -108,6 +108,7 @@ export class PeerSession {
   #onHello(bytes: Buffer): void {
     const own = this.#handler.identity()
     if (own === null) return this.#reject(new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet'))
+    if (own === 'starting') return this.#reject(new HoldfastError('UNAVAILABLE', 'the node is starting'))
     const hello = decodePeerHello(bytes)
     if (hello === null) throw new WireError('the first frame has no hello')
     if (hello.history.incarnations.at(-1) !== hello.incarnation)

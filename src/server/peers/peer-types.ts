@@ -52,8 +52,11 @@ export interface IncarnationClaim {
 
 /** The node's side of the peer API. Messages are validated before they reach it. */
 export interface PeerHandler {
-  /** Returns null while the node belongs to no cluster. Sessions are rejected until then. */
-  identity(): PeerIdentity | null
+  /**
+   * Returns null while the node belongs to no cluster, and 'starting' while a member opens its store. Sessions are
+   * rejected in both cases.
+   */
+  identity(): PeerIdentity | 'starting' | null
   /**
    * Called when a node opens a session, before any of its frames is accepted. Resolves once its incarnation is durably
    * recorded here. Rejects with a HoldfastError, which is PERMISSION_DENIED if the node's history lacks an incarnation

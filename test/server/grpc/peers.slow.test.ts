@@ -434,6 +434,14 @@ describe('an invalid peer is rejected, and both sides log the reason once', () =
     expect(peers.isConnected(TWO)).toBe(false)
   })
 
+  test('any peer, while this node is starting', async () => {
+    const node = await listen(2, 0, { identity: () => 'starting' })
+    const { peers, lines } = dialler(identity(1, 9))
+    peers.setPeer(identity(2, node.port).info)
+    expect(await lines.find((line) => line.includes('session to node 2'))).toContain('the node is starting')
+    expect(await node.lines.find((line) => line.includes('session from'))).toContain('the node is starting')
+  })
+
   test('any peer, if this node has no cluster', async () => {
     const node = await listen(2)
     node.identity = null
