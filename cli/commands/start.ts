@@ -223,7 +223,14 @@ async function runNode(settings: NodeSettings, ignoredVariables: readonly string
     compileEarly()
     keepHeapHeadroom()
     const { clientAddress, peerAddress, httpAddress } = node
-    logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.dataDir })
+    // The node may still have to catch up, so only /readyz can say that it is ready.
+    logger.log('info', 'listening', {
+      clientAddress,
+      peerAddress,
+      httpAddress,
+      node: node.node,
+      data: settings.dataDir,
+    })
     if (node.node === null) logger.log('info', 'waiting to join a cluster; to create a new one, run `holdfast init`')
     notifyParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
     const ended = await Promise.race([stopRequested, node.closed])

@@ -71,7 +71,7 @@ describe.sequential('holdfast dev', () => {
 
   it('writes a log for every node next to its data', () => {
     for (const number of [1, 2, 3]) {
-      expect(readFileSync(join(data(), `node-${number}`, 'node.log'), 'utf8')).toContain('"msg":"ready"')
+      expect(readFileSync(join(data(), `node-${number}`, 'node.log'), 'utf8')).toContain('"msg":"listening"')
     }
   })
 

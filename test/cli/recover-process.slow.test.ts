@@ -35,7 +35,7 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   const recover = (...argv: string[]) => runHoldfast('recovery', ...argv, '-e', client(0))
   const rejoin = (at: number) => runHoldfast('node', 'rejoin', '--data-dir', join(folder, `${at}`))
 
-  await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
+  await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"listening"/)))
   await initCluster([client(0)], {})
   const db = await connect({ endpoints: [client(0)], timeout: 30_000 })
   onTestFinished(() => db.close())

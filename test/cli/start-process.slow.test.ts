@@ -37,12 +37,12 @@ function start(...argv: readonly string[]): CliProcess {
   return node
 }
 
-async function ready(node: CliProcess): Promise<string> {
-  const line = await node.until(/^.*"msg":"ready".*$/m)
+async function listening(node: CliProcess): Promise<string> {
+  const line = await node.until(/^.*"msg":"listening".*$/m)
   return (JSON.parse(line[0]) as { clientAddress: string }).clientAddress
 }
 
-async function listening(): Promise<{ server: Server; port: number }> {
+async function occupyPort(): Promise<{ server: Server; port: number }> {
   const server = createServer().listen({ host: '127.0.0.1', port: 0 })
   await once(server, 'listening')
   return { server, port: (server.address() as { port: number }).port }
@@ -51,7 +51,7 @@ async function listening(): Promise<{ server: Server; port: number }> {
 describe('one node', () => {
   it('starts, forms a cluster on init, and keeps its data after kill -9', async () => {
     const first = start('--port', '0')
-    const endpoint = await ready(first)
+    const endpoint = await listening(first)
 
     // On a slow machine the command may time out before the node responds, so it is retried.
     await vi.waitUntil(async () => {
@@ -65,7 +65,7 @@ describe('one node', () => {
     await first.stop('SIGKILL')
 
     const second = start('--port', '0')
-    const again = await ready(second)
+    const again = await listening(second)
     expect(await runHoldfast('get', 'a', '-e', again)).toMatchObject({ code: 0, out: 'kept\n' })
     expect(await second.stop('SIGTERM')).toBe(0)
     expect(second.out).toContain('"msg":"stopped"')
@@ -73,7 +73,7 @@ describe('one node', () => {
 
   it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops it cleanly', async (signal) => {
     const node = start('--port', '0')
-    await ready(node)
+    await listening(node)
     expect(await node.stop(signal)).toBe(0)
   })
 
@@ -98,7 +98,7 @@ describe('one node', () => {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     running.push(node)
-    await ready(node)
+    await listening(node)
     node.child.disconnect()
     expect((await node.ended).code).toBe(0)
     expect(node.out).toContain('the parent process ended')
@@ -112,21 +112,21 @@ describe('one node', () => {
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` }
     const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { cwd: folder, env })
     running.push(node)
-    await ready(node)
+    await listening(node)
     node.child.kill('SIGUSR2')
     expect((await node.ended).signal).toBe('SIGKILL')
     expect(node.out).toMatch(new RegExp(`"level":"error".*planted.*"msg":"${kind}: this node is exiting"`))
   })
 
   it('makes its data directory private', async () => {
-    await ready(start('--port', '0'))
+    await listening(start('--port', '0'))
     expect(statSync(data()).mode & 0o777).toBe(0o700)
   })
 })
 
 describe('start fails with an error that names the cause', () => {
   it('a client port in use, with the flag that changes it', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     const node = start('--listen', `127.0.0.1:${port}`, '--peer-listen', '127.0.0.1:0', '--http', 'off')
     expect((await node.ended).code).toBe(3)
     expect(node.err).toContain(`127.0.0.1:${port} is in use by another process: choose another address with --listen`)
@@ -134,7 +134,7 @@ describe('start fails with an error that names the cause', () => {
   })
 
   it('a peer port in use, with the flag that changes it', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     const node = start('--listen', '127.0.0.1:0', '--peer-listen', `127.0.0.1:${port}`)
     expect((await node.ended).code).toBe(3)
     expect(node.err).toContain(
@@ -144,7 +144,7 @@ describe('start fails with an error that names the cause', () => {
   })
 
   it('a port in use, when another flag has the same port on a different address', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     const node = start('--listen', `127.0.0.1:${port}`, '--peer-listen', `127.0.0.2:${port}`, '--http', 'off')
     expect((await node.ended).code).toBe(3)
     expect(node.err).toContain(`127.0.0.1:${port} is in use by another process: choose another address with --listen`)
@@ -170,7 +170,7 @@ describe('start fails with an error that names the cause', () => {
   })
 
   it('an HTTP port in use, with the flag that changes it', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     const node = start('--port', '0', '--http', `127.0.0.1:${port}`)
     expect((await node.ended).code).toBe(3)
     expect(node.err).toContain(`127.0.0.1:${port} is in use by another process: choose another address with --http`)
@@ -197,7 +197,7 @@ describe('start fails with an error that names the cause', () => {
 
   it('a data directory used by a running process, with its id; that process is not affected', async () => {
     const first = start('--port', '0')
-    await ready(first)
+    await listening(first)
     const second = start('--port', '0')
     expect((await second.ended).code).toBe(5)
     expect(second.err).toContain(String(first.pid))
@@ -206,7 +206,7 @@ describe('start fails with an error that names the cause', () => {
   })
 
   it('a data directory of a newer format; nothing in it is changed', async () => {
-    await start('--port', '0').until(/ready/)
+    await start('--port', '0').until(/"msg":"listening"/)
     await running[0]!.stop('SIGTERM')
     writeFileSync(join(data(), 'FORMAT'), '999\n')
     const before = readdirSync(data())
@@ -236,7 +236,7 @@ it("a node starts beside Holdfast's other variables, and warns of an unknown one
   const env = { ...process.env, HOLDFAST_URL: 'http://127.0.0.1:7800', HOLDFAST_LISEN: 'x' }
   const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { env })
   running.push(node)
-  await ready(node)
+  await listening(node)
   expect((node.out + node.err).match(/variable HOLDFAST_\w+/g)).toEqual(['variable HOLDFAST_LISEN'])
 })
 
@@ -252,7 +252,7 @@ describe("a result that can't be printed", () => {
 
 describe('a join address that does not answer', () => {
   it('is reported in the log; the node waits for it and can still be stopped cleanly', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     server.close()
     await once(server, 'close')
     const node = start('--port', '0', '--join', `127.0.0.1:${port}`)
@@ -261,11 +261,11 @@ describe('a join address that does not answer', () => {
   })
 
   it('init reports it and creates nothing', async () => {
-    const { server, port } = await listening()
+    const { server, port } = await occupyPort()
     server.close()
     await once(server, 'close')
     const node = start('--port', '0', '--join', `127.0.0.1:${port}`)
-    const endpoint = await ready(node)
+    const endpoint = await listening(node)
     const init = await runHoldfast('init', '-e', endpoint)
     expect(init.code).toBe(3)
     expect(init.err).toContain(`127.0.0.1:${port}`)

@@ -263,7 +263,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       })
       staging = machine.openTerminal('staging')
       await staging.run('tar -xOf holdfast-keys.tar etc/holdfast/saver/backup.key > backup.key')
-      await staging.start(steps.block('holdfast start'), /"ready"/)
+      await staging.start(steps.block('holdfast start'), /"listening"/)
       await staging.start(steps.block('holdfast runner'), /"ready"/)
       expect(await staging.run('holdfast entity query account/ann balance --timeout 1m')).toMatch(/^8200$/m)
     })

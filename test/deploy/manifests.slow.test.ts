@@ -108,7 +108,7 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
   })
 
   for (const { node, probe } of pods) {
-    await node.until(/"msg":"ready"/)
+    await node.until(/"msg":"listening"/)
     expect([await probe('startupProbe'), await probe('livenessProbe')]).toEqual([{ live: true }, { live: true }])
     expect(await probe('readinessProbe')).toEqual({ ready: false, reason: 'no cluster' })
   }

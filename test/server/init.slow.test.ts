@@ -93,7 +93,7 @@ describe('init', () => {
         new CliProcess(['start', '--data-dir', directory, '--listen', client, '--peer-listen', peer, '--join', join]),
     )
     fixture.onCleanup(() => Promise.all(processes.map((each) => each.stop('SIGKILL'))))
-    await Promise.all(processes.map((each) => each.until(/"msg":"ready"/)))
+    await Promise.all(processes.map((each) => each.until(/"msg":"listening"/)))
     const results = await Promise.all(nodes.map(({ client }, at) => initCluster(client, { replicas: 3 - (at % 2) })))
     expect(new Set(results.map(({ cluster }) => cluster)).size).toBe(1)
     expect(results.filter(({ created }) => created)).toHaveLength(1)
