@@ -3,6 +3,9 @@ import { join } from 'node:path'
 import { findTwice, statIfExists } from '../lost-files.js'
 import { currentName, type ManifestTail, tableName } from './manifest.js'
 
+/** One file at a time would take minutes on a large, busy node, because each waits for a turn of the event loop. */
+const CONCURRENT_STATS = 64
+
 interface NeededFilesDeps {
   readonly directory: string
   readonly manifest: ManifestTail
@@ -31,9 +34,8 @@ export class NeededFiles {
     const appended = await this.#appendedFiles()
     const lost: string[] = []
     const seen = new Map<string, BigIntStats>()
-    for (const name of ['CURRENT', ...appended, ...tables]) {
+    for (const [name, now] of await this.#statAll(['CURRENT', ...appended, ...tables])) {
       const before = this.#seen.get(name)
-      const now = await statIfExists(join(this.#deps.directory, name))
       const isReplaced = appended.includes(name) ? isAppendedFileReplaced : isFixedFileReplaced
       const isLost = now === null || (before !== undefined && isReplaced(before, now))
       if (isLost) lost.push(name)
@@ -42,6 +44,16 @@ export class NeededFiles {
     }
     this.#seen = seen
     return lost
+  }
+
+  async #statAll(names: readonly string[]): Promise<Map<string, BigIntStats | null>> {
+    const stats = new Map<string, BigIntStats | null>()
+    for (let from = 0; from < names.length; from += CONCURRENT_STATS) {
+      const batch = names.slice(from, from + CONCURRENT_STATS)
+      const results = await Promise.all(batch.map((name) => statIfExists(join(this.#deps.directory, name))))
+      for (const [at, name] of batch.entries()) stats.set(name, results[at]!)
+    }
+    return stats
   }
 
   /** The MANIFEST and the log, which LevelDB keeps open and appends to. */
