@@ -1,6 +1,6 @@
 import { clockProblems } from '../../src/client/clock-problems.js'
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
-import { LOST_FILES_ADVICE, nodeState } from '../../src/client/status.js'
+import { isBeingReplaced, isMajority, LOST_FILES_ADVICE, nodeState } from '../../src/client/status.js'
 import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { formatSize } from '../input/size.js'
@@ -66,10 +66,11 @@ const NO_MAJORITY =
   '\nA range has no majority among the nodes that answered within 2 s. Check again from another machine, and start those that are down.\nOnly if their data is permanently lost, see `holdfast recovery --help`.'
 
 /** A leader does not prove a majority, because it takes a moment to notice that it has lost its followers. */
-function lacksMajority({ members, states }: ClusterStatus['ranges'][number]): boolean {
-  const voters = members.filter(({ role }) => role !== 'learner')
-  const present = voters.filter(({ node }) => states.some((state) => state.node === node))
-  return voters.length > 0 && 2 * present.length <= voters.length
+function lacksMajority(range: ClusterStatus['ranges'][number]): boolean {
+  const voters = range.members.filter(({ role }) => role !== 'learner')
+  const answered = voters.filter(({ node }) => range.states.some((state) => state.node === node))
+  const present = answered.filter((voter) => !isBeingReplaced(voter, range))
+  return voters.length > 0 && !isMajority(present, voters)
 }
 
 /** Whether all keys are served. A split or an election can cause 'no leader' for a moment. */

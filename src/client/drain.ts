@@ -3,7 +3,14 @@
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeMembership } from '../common/base/placement.js'
 import type { ClientCore, CoreCallOptions } from './core.js'
-import { type ClusterStatus, type MemberReport, nodeState, type RangeReport } from './status.js'
+import {
+  type ClusterStatus,
+  isBeingReplaced,
+  isMajority,
+  type MemberReport,
+  nodeState,
+  type RangeReport,
+} from './status.js'
 
 /** A voter has this long to reach the commit index that its range had at first. Any shorter lag is ordinary. */
 const LAG_MS_MAX = 2_000
@@ -84,26 +91,18 @@ function whyUnsafe(node: number, observation: Observation): HoldfastError | null
 }
 
 /** Completes the sentence "node 2 …", or returns null if the voter can help to commit writes. */
-function whyUnreliable({ node }: MemberReport, range: RangeReport, observation: Observation): string | null {
+function whyUnreliable(voter: MemberReport, range: RangeReport, observation: Observation): string | null {
+  const { node } = voter
   const { status, memberships, commits } = observation
   const report = status.nodes.find(({ id }) => id === node)
   if (!report?.up) return 'is down'
   if (nodeState(report) === 'files lost') return 'has lost data files'
   if (memberships.get(node) === 'draining') return 'is drained'
   const state = range.states.find((each) => each.node === node)
-  // A node that has lost its voter is listed twice, and its state is that of the learner that replaces the voter.
-  const isBeingReplaced = range.members.some((member) => member.node === node && member.role === 'learner')
-  if (!state?.hasState || isBeingReplaced || report.catchingUp?.includes(range.id)) return 'is catching up'
+  if (!state?.hasState || isBeingReplaced(voter, range) || report.catchingUp?.includes(range.id))
+    return 'is catching up'
   if (state.role === 'preCandidate' || state.role === 'candidate') return 'knows no leader'
   return state.commit < commits.get(range.id)! ? 'is far behind' : null
-}
-
-/** While the voters are being changed, a range needs a majority of both the old and the new ones. */
-function isMajority(some: readonly MemberReport[], voters: readonly MemberReport[]): boolean {
-  return ['incoming', 'outgoing'].every((excluded) => {
-    const count = (members: readonly MemberReport[]) => members.filter(({ role }) => role !== excluded).length
-    return 2 * count(some) > count(voters)
-  })
 }
 
 function listRanges(ids: readonly number[]): string {

@@ -231,6 +231,22 @@ function countHealthyVoters({ members, states }: RangeReport): number {
   return states.filter(({ node, hasState }) => hasState && isVoter(node)).length
 }
 
+/**
+ * Whether a voter is lost, and is being replaced. Its node is then listed twice, and reports the state of the new
+ * replica.
+ */
+export function isBeingReplaced({ node, replica }: MemberReport, { members }: RangeReport): boolean {
+  return members.some((other) => other.node === node && other.replica > replica)
+}
+
+/** While the voters are being changed, a range needs a majority of both the old and the new ones. */
+export function isMajority(some: readonly MemberReport[], voters: readonly MemberReport[]): boolean {
+  return ['incoming', 'outgoing'].every((excluded) => {
+    const count = (members: readonly MemberReport[]) => members.filter(({ role }) => role !== excluded).length
+    return 2 * count(some) > count(voters)
+  })
+}
+
 /** What to do about a node in the state 'files lost'. */
 export const LOST_FILES_ADVICE =
   'Do not stop or restart it, because its open files may be the last copy of the data. First run `holdfast backup create` ' +
