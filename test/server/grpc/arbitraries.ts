@@ -377,6 +377,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     .map(([entries, rest]) => ({ ...rest, ...entries })),
   record({ type: fc.constant('recovered' as const), record: recoveryRecord }),
   record({ type: fc.constant('full' as const), isCritical: fc.boolean(), hasLostFiles: fc.boolean() }),
+  record({ type: fc.constant('needed' as const), ranges: fc.array(envelope.range) }),
   record({ ...type('appendAccepted'), matchIndex: index }),
   record({
     ...type('appendRejected'),

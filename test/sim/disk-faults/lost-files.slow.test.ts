@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { availabilityOf, statusSummary } from '../../../cli/output/status-tables.js'
 import { clusterItems } from '../../../src/platform/console/problems.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { RANGES, SLOW_SNAPSHOTS, writeBacklog } from '../replication/backlog.js'
 import { type PlacementFixture, withPlacementFixture } from '../replication/placement-fixture.js'
 import { BackupWorkload } from '../store/backups.js'
 
@@ -65,3 +66,56 @@ it.each([
     expect(manifest.chunks.reduce((sum, { records }) => sum + records, 0)).toBe(2)
   }),
 )
+
+describe('if one node has lost files, and another its disk', () => {
+  async function loseBoth(fixture: PlacementFixture, { isRejoining }: { isRejoining: boolean }): Promise<void> {
+    const { cluster, sleep } = fixture
+    await writeBacklog(fixture)
+    cluster.wipe(2)
+    await sleep(3_000)
+    if (isRejoining) cluster.restart(2)
+    await sleep(1_500)
+    cluster.node(3).disk.lostFiles = ['wal/0000000001.seg']
+    await sleep(500)
+    if (!isRejoining) cluster.restart(2)
+  }
+
+  it.each([false, true])('that node gets new replicas, and writes resume (already rejoining: %s)', (isRejoining) =>
+    withPlacementFixture({ ranges: RANGES, limits: SLOW_SNAPSHOTS }, async (fixture) => {
+      const { db, sleep, untilReady } = fixture
+      await loseBoth(fixture, { isRejoining })
+      await untilReady(2)
+      await sleep(2_000)
+      await db.put('k11', 1)
+      expect(await db.get('k11')).toBe(1)
+      expect(availabilityOf(await db.cluster.status())).toBe('available')
+    }),
+  )
+
+  it('status fails, and writes are refused, until the new replicas vote', () =>
+    withPlacementFixture(
+      { ranges: RANGES, limits: { ...SLOW_SNAPSHOTS, snapshotBytesPerSecondMax: 4 * 1_024 } },
+      async (fixture) => {
+        const { db, sleep } = fixture
+        await loseBoth(fixture, { isRejoining: true })
+        await sleep(3_000)
+        expect(availabilityOf(await db.cluster.status())).toBe('no majority')
+        await expect(db.put('k13', 1, { timeout: '1s' })).rejects.toThrow('were deleted or replaced')
+      },
+    ))
+})
+
+it('if a node with lost files is the only one that its leader can reach, reads continue and writes are refused', () =>
+  withPlacementFixture({ ranges: 1 }, async (fixture) => {
+    const { db, sleep, blockLink } = fixture
+    await db.put('a', 1)
+    for (const range of [1, 2]) await db.cluster.transferLeader({ range, to: 1 })
+    await loseFiles(fixture, [3])
+    blockLink(1, 2)
+    blockLink(2, 1)
+    await sleep(15_000)
+    await expect(db.put('b', 1)).rejects.toThrow('were deleted or replaced')
+    expect(await db.get('a')).toBe(1)
+    const { manifest } = await new BackupWorkload(fixture.cluster, new SeededRandom(1)).backup().snapshot()
+    expect(manifest.chunks.reduce((sum, { records }) => sum + records, 0)).toBe(1)
+  }))

@@ -63,6 +63,13 @@ export interface DiskFullMessage {
   readonly hasLostFiles: boolean
 }
 
+/** The reply to a report of lost files. Only a leader knows which of its voters respond. */
+export interface NeededMessage {
+  readonly type: 'needed'
+  /** The ranges that the sender leads, and that cannot commit without a node that has lost files. */
+  readonly ranges: readonly RangeId[]
+}
+
 /**
  * Sent by each node to its neighbours once per heartbeat interval. It replaces the Raft heartbeats of quiescent
  * ranges.
@@ -364,6 +371,7 @@ export type PeerMessage =
   | AllocateMessage
   | AllocatedMessage
   | DiskFullMessage
+  | NeededMessage
   | ResolverMessage
   | MergeMessage
   | ReplicaMessage

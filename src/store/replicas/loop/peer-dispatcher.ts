@@ -98,6 +98,8 @@ export class PeerDispatcher {
         return ids.onAllocated(message.request, message.first)
       case 'full':
         return diskSpace.onPeerFull(from, message)
+      case 'needed':
+        return diskSpace.onNeeded(from, message)
       case 'absent':
         return membership.onAbsent(from, message)
       case 'vacant':

@@ -159,6 +159,7 @@ export class StoreComponents {
       random,
       ...{ wal, state, disk: options.disk, logger: options.logger },
       lostFiles: () => this.lostFiles,
+      silentTicksMax: limits.electionTicksMax,
       isReachable: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node) < limits.electionTicksMax,
       others: () => nodes.others,
       send,

@@ -1,7 +1,7 @@
 import { META_RANGE, type NodeId, type RangeId, type ReplicaId } from '../../../common/base/ids.js'
 import { type Logger, type Random, randomBelow } from '../../../common/base/ports.js'
 import type { DiskUsage, StateStore, Wal } from '../../storage/types.js'
-import type { DiskFullMessage, PeerMessage, SnapshotOfferMessage } from '../base/ports.js'
+import type { DiskFullMessage, NeededMessage, PeerMessage, SnapshotOfferMessage } from '../base/ports.js'
 import { URGENCY } from '../base/ports.js'
 import type { Replica } from '../replica/replica.js'
 import { transferTargetsOf } from '../replica/transfer-targets.js'
@@ -40,6 +40,8 @@ export interface DiskSpaceDeps {
   readonly wal: Pick<Wal, 'isFull'>
   readonly state: Pick<StateStore, 'isFull' | 'estimateSplit'>
   readonly logger: Logger
+  /** A follower that has not answered its leader for this long does not count towards a quorum. */
+  readonly silentTicksMax: number
   isReachable(node: NodeId): boolean
   others(): readonly NodeId[]
   send(to: NodeId, message: PeerMessage): void
@@ -66,6 +68,8 @@ export interface DiskSpaceDeps {
 export class DiskSpace {
   readonly #deps: DiskSpaceDeps
   readonly #reports = new Map<NodeId, DiskFullMessage & { readonly untilMs: number }>()
+  /** The ranges in which each leader has asked for this node's help, although it has lost files. */
+  readonly #needed = new Map<NodeId, { readonly ranges: ReadonlySet<RangeId>; readonly untilMs: number }>()
   /** The size of each replica at the previous snapshot offer. */
   readonly #replicaBytes = new WeakMap<Replica, number>()
   #wasFull = false
@@ -82,6 +86,18 @@ export class DiskSpace {
 
   onPeerFull(node: NodeId, message: DiskFullMessage): void {
     this.#reports.set(node, { ...message, untilMs: this.#deps.monotonicMs() + REPORT_TTL_MS })
+    if (!message.hasLostFiles) return
+    const needy = [...this.#deps.replicas.values()].filter((each) => each.isLeader && !this.hasIntactQuorum(each))
+    this.#deps.send(node, { type: 'needed', ranges: needy.map(({ range }) => range) })
+  }
+
+  onNeeded(leader: NodeId, { ranges }: NeededMessage): void {
+    this.#needed.set(leader, { ranges: new Set(ranges), untilMs: this.#deps.monotonicMs() + REPORT_TTL_MS })
+  }
+
+  #isNeededByLeader({ range, leaderNode }: Replica): boolean {
+    const needed = leaderNode === null ? undefined : this.#needed.get(leaderNode)
+    return needed?.ranges.has(range) === true && needed.untilMs > this.#deps.monotonicMs()
   }
 
   get isLocalDiskFull(): boolean {
@@ -125,11 +141,20 @@ export class DiskSpace {
     if (this.hasLostFiles(self)) return self
     if (this.#reports.size === 0) return null
     const voter = replica.descriptor.replicas.find(({ node, role }) => role !== 'learner' && this.hasLostFiles(node))
-    return voter === undefined || this.#hasIntactQuorum(replica) ? null : voter.node
+    return voter === undefined || this.hasIntactQuorum(replica) ? null : voter.node
   }
 
-  #hasIntactQuorum(replica: Replica): boolean {
-    return this.#isLiveQuorum(replica, (node) => !this.hasLostFiles(node))
+  /**
+   * Whether the range can commit without the nodes that have lost files. A reachable node is not enough: it may have lost
+   * its voter, or be cut off from the leader.
+   */
+  hasIntactQuorum(replica: Replica): boolean {
+    if (this.#isNeededByLeader(replica)) return false
+    const silent = replica.raft
+      .status()
+      .progress.filter(({ hasLostEntries, silentTicks }) => hasLostEntries || silentTicks >= this.#deps.silentTicksMax)
+      .map((follower) => follower.replica)
+    return this.#isLiveQuorum(replica, (node, id) => !this.hasLostFiles(node) && !silent.includes(id))
   }
 
   #isCritical(node: NodeId): boolean {
@@ -147,16 +172,16 @@ export class DiskSpace {
 
   /** Whether the range's replica on `node` ignores new Raft entries. The meta range is too small to lack space. */
   isPaused(replica: Replica, node = this.#deps.self): boolean {
-    if (this.hasLostFiles(node)) return this.#hasIntactQuorum(replica)
+    if (this.hasLostFiles(node)) return this.hasIntactQuorum(replica)
     if (!this.#isCritical(node) || replica.range === META_RANGE) return false
     return this.#isLiveQuorum(replica, (voter) => !this.#isCritical(voter))
   }
 
-  #isLiveQuorum(replica: Replica, counts: (node: NodeId) => boolean): boolean {
+  #isLiveQuorum(replica: Replica, counts: (node: NodeId, id: ReplicaId) => boolean): boolean {
     const { self, isReachable } = this.#deps
     const isCounted = (id: ReplicaId) => {
       const node = replica.nodeOf(id)
-      return node !== null && counts(node) && (node === self || isReachable(node))
+      return node !== null && counts(node, id) && (node === self || isReachable(node))
     }
     const { voters, outgoing } = replica.raft.configuration
     return [voters, outgoing].every((ids) => ids.length === 0 || 2 * ids.filter(isCounted).length > ids.length)

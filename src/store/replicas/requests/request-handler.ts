@@ -65,7 +65,10 @@ export interface RequestHandlerDeps {
   readonly outbox: StoreOutbox
   readonly buggify: Buggify
   monotonicMs(): number
-  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'quorumHasSpace' | 'reliedOnNodeWithLostFiles'>
+  readonly diskSpace: Pick<
+    DiskSpace,
+    'isLocalDiskFull' | 'quorumHasSpace' | 'hasIntactQuorum' | 'reliedOnNodeWithLostFiles'
+  >
   /** Whether the version is too far ahead of the cluster's clocks, and no local Raft log has reached it either. */
   isTooFarAhead(version: Version): boolean
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
@@ -423,7 +426,7 @@ export class RequestHandler {
     if (node === null) return this.#rejectIfDiskFull(replica, request, sink)
     const problem = `range ${replica.range} takes no writes, because data files of node ${node} were deleted or replaced`
     // The SDK retries UNAVAILABLE, which helps only if another node is about to lead the range.
-    const code = diskSpace.quorumHasSpace(replica) ? 'UNAVAILABLE' : 'DISK_FULL'
+    const code = diskSpace.quorumHasSpace(replica) && diskSpace.hasIntactQuorum(replica) ? 'UNAVAILABLE' : 'DISK_FULL'
     this.reject(request, sink, failure(code, `${problem}. Do not restart that node: see \`holdfast status\``))
     return true
   }
