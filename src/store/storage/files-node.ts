@@ -176,8 +176,7 @@ class NodeWalFile implements WalFile {
     // Batches follow each other, but recovery rewrites earlier parts of a segment.
     if (write.at < (this.#newestSample?.at ?? 0) + SAMPLE_BYTES) this.#forgetSamples()
     this.#thread.write({ fd: this.#handle.fd, ...write }, (error) => {
-      if (error === null) this.#newestSample = sample
-      this.#checkedSample ??= this.#newestSample
+      if (error === null) this.#addSample(sample)
       this.#metrics.observe('wal_fsync_seconds', (performance.now() - startedMs) / 1_000)
       this.#metrics.observe('wal_batch_bytes', bytes)
       done(error)
@@ -206,6 +205,17 @@ class NodeWalFile implements WalFile {
     if (![this.#checkedSample, this.#newestSample].every((sample) => this.#has(sample))) return false
     this.#checkedSample = this.#newestSample
     return true
+  }
+
+  /** If the previous write has vanished, its sample is kept: the new write on top of a foreign copy would hide that. */
+  #addSample(sample: WrittenSample): void {
+    try {
+      if (!this.#isClosed && !this.#has(this.#newestSample)) this.#checkedSample = this.#newestSample
+    } catch {
+      // A read error proves nothing about the file's content, and must not fail a write that has succeeded.
+    }
+    this.#newestSample = sample
+    this.#checkedSample ??= sample
   }
 
   #has(sample: WrittenSample | null): boolean {
