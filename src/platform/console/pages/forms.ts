@@ -56,7 +56,7 @@ export async function startRun(request: ConsoleRequest): Promise<Content> {
     priority,
     labels: request.labels(),
     reuseId: reuseId === 'never' ? undefined : reuseId,
-    signal: startSignalOf(request),
+    withSignal: startSignalOf(request),
   }
   const { id } = await request.withApp((opened) => opened.start(type, input, options))
   return html`Started ${link(PATHS.run, { app, type, id }, `${type}/${id}`)}.`
