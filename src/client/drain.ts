@@ -97,6 +97,7 @@ function whyUnreliable(voter: MemberReport, range: RangeReport, observation: Obs
   const report = status.nodes.find(({ id }) => id === node)
   if (!report?.up) return 'is down'
   if (nodeState(report) === 'files lost') return 'has lost data files'
+  if (report.isDiskFull) return 'has a full disk'
   if (memberships.get(node) === 'draining') return 'is drained'
   const state = range.states.find((each) => each.node === node)
   if (!state?.hasState || isBeingReplaced(voter, range) || report.catchingUp?.includes(range.id))

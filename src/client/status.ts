@@ -28,6 +28,8 @@ export interface NodeReport {
    * acknowledges no writes, and must not be restarted before its data is saved. Undefined if it did not answer.
    */
   readonly lostFiles?: readonly string[] | undefined
+  /** Whether the node has too little disk space to help commit puts. Undefined if it did not answer. 0.6.0 reports false. */
+  readonly isDiskFull?: boolean | undefined
   /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined
   /** The version of Holdfast that the node runs. Undefined if it did not answer. */
@@ -316,6 +318,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     up: status !== null,
     catchingUp: status?.catchingUp,
     lostFiles: status?.lostFiles,
+    isDiskFull: status?.isDiskFull,
     security: status?.security,
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,

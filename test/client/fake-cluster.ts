@@ -94,6 +94,7 @@ export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): No
     uptimeMs: 5,
     catchingUp: [],
     lostFiles: [],
+    isDiskFull: false,
     writeBufferBytes: 0,
     walBytes: 0,
   }

@@ -75,6 +75,8 @@ export interface NodeStatus {
   readonly catchingUp: readonly RangeId[]
   /** Some of the data files that were deleted or replaced, although the node needs them. */
   readonly lostFiles: readonly string[]
+  /** The node has too little disk space to help commit puts. */
+  readonly isDiskFull: boolean
   /** Milliseconds since this process started serving. */
   readonly uptimeMs: number
   readonly writeBufferBytes: number

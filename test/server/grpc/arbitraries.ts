@@ -236,6 +236,7 @@ const status = record<NodeStatus>({
   nodes: listOf(node),
   catchingUp: listOf(branded(id)),
   lostFiles: listOf(fc.string()),
+  isDiskFull: fc.boolean(),
   replicas: listOf(
     record({
       descriptor,

@@ -183,6 +183,7 @@ describe('a client generated from the .proto', () => {
       replicas: [],
       catchingUp: [],
       lostFiles: [],
+      isDiskFull: false,
       softwareVersion: null,
       diskFreeBytes: null,
       requests: null,

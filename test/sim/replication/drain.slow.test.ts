@@ -20,6 +20,13 @@ describe('draining one of three nodes is refused, without an effect, while anoth
     ['is down', async ({ cluster }) => cluster.crash(3)],
     ['is drained', ({ db }) => db.cluster.drain(3)],
     [
+      'has a full disk',
+      async (fixture) => {
+        fixture.cluster.node(3).disk.usage.freeBytes = 0
+        await fixture.sleep(3_000)
+      },
+    ],
+    [
       'is catching up',
       async (fixture) => {
         fixture.cluster.crash(3)

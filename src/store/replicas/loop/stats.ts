@@ -107,6 +107,7 @@ export function nodeStatus(deps: {
   readonly replicas: Iterable<Replica>
   readonly catchingUp: readonly RangeId[]
   readonly lostFiles: readonly string[]
+  readonly isDiskFull: boolean
   readonly uptimeMs: number
   readonly clocks: NodeStatus['clocks']
   readonly transactions: TransactionStatus
@@ -126,6 +127,7 @@ export function nodeStatus(deps: {
     replicas: [...replicas].map((replica) => replica.status()),
     catchingUp: deps.catchingUp,
     lostFiles: deps.lostFiles,
+    isDiskFull: deps.isDiskFull,
     uptimeMs,
     clocks: deps.clocks,
     transactions: deps.transactions,

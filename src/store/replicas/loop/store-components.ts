@@ -413,6 +413,7 @@ export class StoreComponents {
       replicas: this.replicas.values(),
       catchingUp: this.catchUp.pendingRanges(),
       lostFiles: this.lostFiles,
+      isDiskFull: this.diskSpace.isLocalDiskFull,
       uptimeMs,
       clocks: this.time.clocks,
       transactions: this.transactions.status,
