@@ -165,7 +165,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
   return { gateway, timers, fire, logs, time, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
-async function* silence({ signal }: { signal: AbortSignal }) {
+async function* silence(_view: unknown, { signal }: { signal: AbortSignal }) {
   yield { revision: 1, value: 0 }
   if (!signal.aborted) await once(signal, 'abort')
 }
@@ -356,7 +356,7 @@ describe('gateway limits', () => {
   it('stops pulling updates for a stalled client, and then disconnects it', async () => {
     let taken = 0
     const { url, timers, fire } = await fakeGateway({
-      async *watch({ signal }: { signal: AbortSignal }) {
+      async *watch(_view: unknown, { signal }: { signal: AbortSignal }) {
         while (!signal.aborted && taken < 100) yield { revision: ++taken, value: 'x'.repeat(1e6) }
       },
     })
