@@ -105,8 +105,8 @@ export interface EntityDefinition {
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
-/** The methods of a handle, and properties that JavaScript looks up on any object. */
-const HANDLE_PROPERTIES = [
+/** Names that commands cannot have: the methods of a handle, and properties that JavaScript looks up on any object. */
+export const RESERVED_NAMES = [
   'as',
   'query',
   'stateAt',
@@ -121,17 +121,14 @@ const HANDLE_PROPERTIES = [
 ] as const
 
 /** The names that the compiler refuses for a command. Those that begin with `$` are kept for future methods of a handle. */
-export type ReservedName = (typeof HANDLE_PROPERTIES)[number] | `$${string}`
-
-/** Names that commands cannot have. */
-export const RESERVED_NAMES: readonly string[] = HANDLE_PROPERTIES
+export type ReservedName = (typeof RESERVED_NAMES)[number] | `$${string}`
 
 /** An error before the state `S` is inferred would be reported at every use of the state, so the check waits for it. */
 type CheckedAfter<Behavior, S> = string extends keyof Behavior ? ([S] extends [never] ? unknown : Behavior) : unknown
 
 /** Whether no command can have this name. Names that begin with `$` are kept for methods that handles may get later. */
 export function isReservedName(name: string): boolean {
-  return name.startsWith('$') || RESERVED_NAMES.includes(name)
+  return name.startsWith('$') || (RESERVED_NAMES as readonly string[]).includes(name)
 }
 
 /** The caller name with which the SDK invokes built-in commands. Neither `as()` nor an HTTP request can use it. */
