@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/graphs/owner-faults
   title: a new owner resumes the task of a run that nobody asks for
 edits:
-  - file: src/app/runtime/drivers/runs/driver.ts
+  - file: src/app/runtime/drivers/runs/ready-index.ts
     text: |-
-      for (const [index, fairnessKey, id] of bufferedEntries) if (index === 'busy') ids.push(fairnessKey, id)
+      const buffered = bufferedEntriesOf(shard, lane)
     replacement: |-
-      for (const entry of bufferedEntries.slice(0, 0)) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
+      const buffered = bufferedEntriesOf(shard, lane).slice(0, 0)

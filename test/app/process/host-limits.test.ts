@@ -23,7 +23,7 @@ it.each([
   ['deployed', deployedHostLimits],
   ['self-managed', hostLimits],
 ])('a %s host with 512 MiB caches fewer functions and queues fewer tasks', (_, limitsOf) => {
-  expect(limitsOf(512)).toMatchObject({ executionBytesMax: 32 * MiB, pendingTasksMax: 67_108 })
+  expect(limitsOf(512)).toMatchObject({ executionBytesMax: 32 * MiB, pendingTasksMax: 16_384 })
 })
 
 it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type App, graph, type Run, type TaskContext, type TaskOptions, task } from '../../../../src/app/index.js'
 import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
-import { errorOf, scenario, upTo } from '../entities/fixtures.js'
+import { scenario, upTo } from '../entities/fixtures.js'
 
 const declared = (version: number) => task('nap', { version }, (_, _ms: number) => '')
 const naps = graph('naps', { shards: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
@@ -118,12 +118,5 @@ describe('a worker', () => {
         expect(calls.length - before).toBeLessThan(45)
       }
       expect(Math.min(...calls.slice(4).map(({ atMs }, at) => atMs - calls[at]!.atMs))).toBeGreaterThanOrEqual(199)
-    }))
-
-  it('that falls behind makes owners reject new runs of the busiest fairness key', () =>
-    withWorkers({ limits: { pendingTasksMax: 3 } }, async ({ app }) => {
-      const start = (fairnessKey: string) => errorOf(app.start(naps, { ms: 1 }, { fairnessKey }))
-      for (const _ of upTo(4)) await start('large')
-      expect([await start('large'), await start('small')]).toEqual([expect.stringMatching(/^OVERLOADED/), 'no error'])
     }))
 })

@@ -94,7 +94,8 @@ export const TOTALS = {
   nodes: () => 1,
   bytes: (step) => heldBytesOf(step) + (step.asked?.bytes ?? 0),
   mapConcurrency: (step) => step.spec.concurrency ?? 0,
-  runningTasks: isRunningTask,
+  runningForwardTasks: (step) => isRunningTask(step) && isForwardStep(step),
+  cancelledTasks: (step) => isRunningTask(step) && step.cancelReason !== undefined,
   /** The steps that have not ended. That includes a function's main step, but no compensation. */
   unsettled: (step) => isForwardStep(step) && !isSettled(step),
   /**

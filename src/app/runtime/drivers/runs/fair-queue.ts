@@ -5,7 +5,7 @@ import type { Priority } from '../../../model/limit/types.js'
 import { Fifo } from '../../base/fifo.js'
 
 /** Round robin over keys, in order within each (Nagle's fair queuing, RFC 970). */
-export class FairQueue<T> {
+class FairQueue<T> {
   size = 0
   readonly #queues = new Map<string, Fifo<T>>()
   /** The keys that have items, in the order in which they are served. */

@@ -1,4 +1,4 @@
-breaks: a sleeping app wakes for busy entries that are still in the shard record
+breaks: a sleeping app wakes for the queued tasks that its shard records count
 standsFor: a run that was started just before its host crashed, and never executes
 killedBy:
   test: test/platform/runner/runner
@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/platform/runner/next-due.ts
     text: |-
-      if (bufferedEntries.some(([index]) => index === 'busy')) return true
+      if (lanesIn(record).length > 0) return true
     replacement: |-
-      if (bufferedEntries.some(([index]) => index === 'busy')) return false
+      if (lanesIn(record).length > 0) return false
