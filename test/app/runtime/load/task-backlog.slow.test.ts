@@ -190,9 +190,9 @@ describe.each([
       expect(heartbeats.map(({ value }) => value.queued)).toContainEqual({ 'send@1': 149 })
     }))
 
-  it('a forgotten step is compensated only if it may have started', () => {
+  it('a forgotten step has an unknown outcome only if it may have started', () => {
     const undone: string[] = []
-    const refund = task('refund', (ctx) => void undone.push(ctx.runId))
+    const refund = task('refund', (_, outcome: { status: string }) => void undone.push(outcome.status))
     const charge = task('charge', { concurrencyPerHost: 1, timeout: '1h' }, (_, _n: number) => new Promise(() => {}))
     const order = graph('order', { shards: 1 }, (w, n: number) => w.compensate(w.run(charge, n)).run(refund))
     const run = async ({ app, cluster, hosts }: Scenario) => {
@@ -202,7 +202,7 @@ describe.each([
       const last = app.getRun(order, '100')
       await last.cancel()
       await errorOf(last.result({ timeout: '5s' }))
-      expect(undone).toEqual(isTakenOver ? ['100'] : [])
+      expect(undone).toEqual([isTakenOver ? 'unknown' : 'failed'])
     }
     return withHost([order, charge, refund], run, OPTIONS)
   })

@@ -1,0 +1,11 @@
+breaks: a host finds every run again that it has forgotten
+standsFor: a queued run that never executes, until its shard moves
+killedBy:
+  test: test/app/runtime/load/task-backlog
+  title: leaves the memory, and each of its runs executes once
+edits:
+  - file: src/app/runtime/drivers/runs/lane-backlog.ts
+    text: |-
+      this.#needsPass ||= flow.forgottenFrom !== null
+    replacement: |-
+      this.#needsPass ||= false
