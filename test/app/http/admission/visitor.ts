@@ -29,7 +29,7 @@ interface Identity {
 }
 
 const CLOSED = { code: 'CLOSED' }
-const pathOf = ({ type, id, name }: Target) => `/${type}/${encodeURIComponent(id)}/${name}`
+export const pathOf = ({ type, id, name }: Target) => `/${type}/${encodeURIComponent(id)}/${name}`
 const viewPathOf = (target: Target) => `${pathOf(target)}?args=${encodeURIComponent(target.args ?? '[]')}`
 const listPathOf = ({ type, name, args = '[]' }: Target) => `/-/lists/${type}/${name}?args=${encodeURIComponent(args)}`
 
@@ -111,6 +111,31 @@ export class Visitor {
     await once(socket.resume(), 'connect')
   }
 
+  /** Sends a text on a new connection, at once. Resolves with all that it has received when the connection closes. */
+  async sendRaw(text: string): Promise<string> {
+    const { hostname: host, port } = new URL(this.#url)
+    const socket = connect({ ...this.#identity, host, port: Number(port) })
+    this.#closers.push(() => socket.destroy())
+    let received = ''
+    const onData = (chunk: Buffer) => {
+      received += chunk
+    }
+    socket.on('data', onData)
+    socket.on('error', () => {}).write(text)
+    await new Promise((resolve) => socket.once('close', resolve))
+    return received
+  }
+
+  /** The text of a request of this visitor. Each of the `extra` headers ends with a line break. */
+  textOf(method: string, path: string, { extra = '', body = '' } = {}): string {
+    const url = new URL(this.#url + path)
+    const headers = Object.entries({ host: url.host, ...this.#identity.headers }).map(
+      (pair) => `${pair.join(': ')}\r\n`,
+    )
+    if (body !== '') headers.push(`content-type: application/json\r\ncontent-length: ${body.length}\r\n`)
+    return `${method} ${url.pathname}${url.search} HTTP/1.1\r\n${headers.join('')}${extra}\r\n${body}`
+  }
+
   leave(): void {
     for (const close of this.#closers.splice(0)) close()
   }
@@ -148,6 +173,16 @@ class RawSocket {
     const fields = JSON.stringify({ n: this.#waiters.length, op, key: `${randomUUID()}@${this.#serverMs}`, ...target })
     this.#write(`${fields.slice(0, -1)},"body":${args}}\n`)
     return this.#nextAnswer()
+  }
+
+  /** Sends many requests in as few frames as possible, and without waiting for an answer. */
+  async flood(count: number, fields: object): Promise<Answer[]> {
+    const greeting = await this.#greeting
+    if (greeting.code !== 'OK') return [greeting]
+    const first = this.#waiters.length
+    const numbers = Array.from({ length: count }, (_, at) => first + at)
+    this.#write(numbers.map((n) => `${JSON.stringify({ n, ...fields })}\n`).join(''))
+    return Promise.all(numbers.map(() => this.#nextAnswer()))
   }
 
   #nextAnswer(): Promise<Answer> {
