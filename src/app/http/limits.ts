@@ -2,6 +2,12 @@ const KiB = 1024
 const MiB = 1024 * KiB
 
 /**
+ * The resident memory of a watch. It has about 20 KiB of live objects, on its server and on its entity's host together,
+ * and the heap grows to twice its live objects before it is collected.
+ */
+export const WATCH_BYTES = 40 * KiB
+
+/**
  * The HTTP server's limits for itself and for a single request. The limits for each client are in
  * admission/client-limits.ts.
  */
@@ -14,6 +20,10 @@ export const gatewayLimits = {
   connectionsMax: 12_000,
   /** The sockets and event streams of all clients. The other connections are for ordinary requests. */
   streamsMax: 11_000,
+  /** The watches of all clients. */
+  watchesMax: 32_000,
+  /** This many watches are admitted even if the process has no free memory, because they have a share of their own. */
+  reservedWatches: 8_000,
   /** Besides its sockets and event streams, one address may have this many connections to a gateway. */
   requestConnectionsMax: 2_000,
   /**
@@ -41,8 +51,3 @@ export const gatewayLimits = {
 }
 
 export type GatewayLimits = Readonly<typeof gatewayLimits>
-
-/** The limits of a deployed host, which is killed if it uses more than `memoryMb`. */
-export function gatewayLimitsFor(memoryMb: number): GatewayLimits {
-  return { ...gatewayLimits, heldBytesMax: Math.min(gatewayLimits.heldBytesMax, (memoryMb * MiB) / 4) }
-}

@@ -23,7 +23,6 @@ import { listenOnPort, type PortRange } from '../../common/process/port-range.js
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
-import { gatewayLimits, gatewayLimitsFor } from '../http/limits.js'
 import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from '../http/options.js'
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
@@ -40,6 +39,7 @@ import { refuseHostInFrameworkWorker } from './framework-worker.js'
 import { hostLimits } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { openTracer } from './monitoring/opentelemetry.js'
+import { freeBytesOf, gatewayLimitsFor, withPageLimits } from './page-limits.js'
 import { replaceHosts } from './process-hosts.js'
 import { refuseHostInRelease } from './release-process.js'
 import { openSecurity } from './security.js'
@@ -305,7 +305,7 @@ export async function startApp(
     logger,
     metrics: (metricsServer ?? deployment)?.metrics,
     tracer,
-    limits,
+    limits: withPageLimits(limits, deployment?.memoryMb),
     isolation,
     generation: deployment?.generation,
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
@@ -338,7 +338,8 @@ export async function startApp(
     tracer,
     userCode,
     metrics: ports.metrics,
-    limits: deployment === undefined ? gatewayLimits : gatewayLimitsFor(deployment.memoryMb),
+    limits: gatewayLimitsFor(deployment?.memoryMb),
+    freeBytes: () => freeBytesOf(deployment?.memoryMb),
     random,
     newRunId: randomUUID,
     graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,

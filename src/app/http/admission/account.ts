@@ -23,10 +23,30 @@ export interface Feed {
   readonly bytes: number
 }
 
+/** An entity that ticks for as long as a caller watches it. */
+export interface LiveEntity {
+  readonly name: string
+  readonly ticksPerSecond: number
+  /** How long it may go on ticking after the last watch has ended. */
+  readonly lingerMs: number
+}
+
+interface HeldLiveEntity {
+  readonly ticksPerSecond: number
+  watches: number
+  stopsAtMs: number
+}
+
 interface HeldFeed {
   readonly bytes: number
   watches: number
   usedMs: number
+}
+
+interface Ranking<Member> {
+  readonly atMs: number
+  /** The one that holds the most is last. */
+  readonly members: Member[]
 }
 
 /** What one caller, address or server uses. It only counts: a `Ticket` decides. */
@@ -36,8 +56,14 @@ export class Account<Member> {
   readonly held: Holdings = { connections: 0, watches: 0, bytes: 0 }
   /** The open tickets that are charged to this account. */
   readonly members = new Set<Member>()
+  /** The members that could be evicted to free a resource, as of the last time that they were ranked. */
+  rankings: Partial<Record<Resource, Ranking<Member>>> = {}
   /** By entity, and then by view. */
   readonly #feeds = new Map<string, Map<string, HeldFeed>>()
+  /** By name. */
+  readonly #liveEntities = new Map<string, HeldLiveEntity>()
+  /** The sum over `#liveEntities`. */
+  #ticksPerSecond = 0
   readonly #calls = new TokenBucket(CALL_RATE)
 
   constructor(scope: QuotaScope, quota: Quota) {
@@ -86,8 +112,34 @@ export class Account<Member> {
     }
   }
 
-  /** Forgets the feeds that their hosts have dropped. */
+  /** One entity is always allowed, so that a low quota cannot lock everybody out of a fast one. */
+  hasRoomFor({ name, ticksPerSecond }: LiveEntity): boolean {
+    if (this.#liveEntities.size === 0 || this.#liveEntities.has(name)) return true
+    return this.#ticksPerSecond + ticksPerSecond <= this.quota.ticksPerSecond
+  }
+
+  /** Counts a watch of a live entity, until the returned function is called. Its ticks count until it is swept. */
+  keepTicking({ name, ticksPerSecond, lingerMs }: LiveEntity): (nowMs: number) => void {
+    const entity = this.#liveEntities.get(name) ?? { ticksPerSecond, watches: 0, stopsAtMs: 0 }
+    if (!this.#liveEntities.has(name)) this.#ticksPerSecond += ticksPerSecond
+    this.#liveEntities.set(name, entity)
+    entity.watches++
+    return (nowMs) => {
+      entity.watches--
+      entity.stopsAtMs = nowMs + lingerMs
+    }
+  }
+
+  /** Forgets the feeds that their hosts have dropped, and the entities that have stopped ticking. */
   sweep(nowMs: number): void {
+    // A ranking would keep closed tickets in memory.
+    this.rankings = {}
+    // The sum is recounted, because subtracting fractions would let it drift.
+    this.#ticksPerSecond = 0
+    for (const [name, { ticksPerSecond, watches, stopsAtMs }] of this.#liveEntities) {
+      if (watches > 0 || nowMs < stopsAtMs) this.#ticksPerSecond += ticksPerSecond
+      else this.#liveEntities.delete(name)
+    }
     for (const [entity, feeds] of this.#feeds) {
       for (const [view, { watches, usedMs, bytes }] of feeds) {
         if (watches > 0 || nowMs - usedMs < FEED_LINGER_MS) continue
@@ -101,7 +153,7 @@ export class Account<Member> {
   /** Whether a new account would be no different. */
   isUnused(nowMs: number): boolean {
     this.#calls.refill(nowMs)
-    return this.members.size === 0 && this.#feeds.size === 0 && this.#calls.isFull
+    return this.members.size === 0 && this.#feeds.size === 0 && this.#liveEntities.size === 0 && this.#calls.isFull
   }
 
   /**

@@ -7,7 +7,7 @@ import type { Clock } from '../../../common/base/ports.js'
 import { limitMessage } from '../../model/entity/calls/visitor.js'
 import type { HostMetrics } from '../../runtime/base/metrics.js'
 import { HttpError } from '../errors.js'
-import type { GatewayLimits } from '../limits.js'
+import { type GatewayLimits, WATCH_BYTES } from '../limits.js'
 import { Account } from './account.js'
 import { networkOf } from './client-address.js'
 import {
@@ -22,10 +22,13 @@ import {
 import { type Ledger, Ticket } from './ticket.js'
 
 const SWEEP_INTERVAL_MS = 5_000
+const MEASURE_INTERVAL_MS = 250
+
 interface AdmissionDeps {
   readonly clock: Clock
   readonly limits: GatewayLimits
   readonly metrics?: Pick<HostMetrics, 'onClientLimit'> | undefined
+  readonly freeBytes?: () => number
 }
 
 /** The admission control of one HTTP service, which its requests, event streams and sockets share (decision 0130). */
@@ -34,13 +37,17 @@ export class Admission implements Ledger {
   readonly server: Account<Ticket>
   readonly #deps: AdmissionDeps
   readonly #accounts = new Map<string, Account<Ticket>>()
+  /** Refusals share their errors, because capturing a stack would be much of their cost. */
+  readonly #refusals = new Map<string, HoldfastError>()
+  /** How many watches the process had the memory for, in all, when that was last measured. */
+  #measured = { atMs: Number.NEGATIVE_INFINITY, watchesMax: 0 }
   #sweptMs = Number.NEGATIVE_INFINITY
 
   /** @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong. */
   constructor(deps: AdmissionDeps, clientLimits: ClientLimits = {}) {
-    const { streamsMax, heldBytesMax } = deps.limits
+    const { streamsMax, watchesMax, heldBytesMax } = deps.limits
     this.#deps = deps
-    this.quotas = quotasOf(clientLimits, { connections: streamsMax, memoryMb: heldBytesMax / MiB })
+    this.quotas = quotasOf(clientLimits, { connections: streamsMax, watches: watchesMax, memoryMb: heldBytesMax / MiB })
     this.server = new Account('server', this.quotas.server)
   }
 
@@ -80,8 +87,25 @@ export class Admission implements Ledger {
 
   refuse({ scope, quota }: Account<Ticket>, limit: LimitName): HoldfastError {
     this.#deps.metrics?.onClientLimit(scope, limit)
-    if (scope === 'server') return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
-    return new HttpError(429, 'OVERLOADED', limitMessage(scope, limit, quota[limit]))
+    const key = `${scope} ${limit}`
+    const error = this.#refusals.get(key) ?? refusalOf(scope, limit, quota)
+    this.#refusals.set(key, error)
+    return error
+  }
+
+  freeWatchesOf(account: Account<Ticket>): number {
+    const limit = account === this.server ? this.#watchesThatFit() : account.quota.watches
+    return limit - account.held.watches
+  }
+
+  /** Beyond their own share of the memory, watches get only what the rest of the process leaves free. */
+  #watchesThatFit(): number {
+    const { freeBytes, limits } = this.#deps
+    if (freeBytes === undefined) return limits.watchesMax
+    const atMs = this.nowMs()
+    if (atMs - this.#measured.atMs >= MEASURE_INTERVAL_MS)
+      this.#measured = { atMs, watchesMax: this.server.held.watches + Math.floor(freeBytes() / WATCH_BYTES) }
+    return Math.min(limits.watchesMax, Math.max(limits.reservedWatches, this.#measured.watchesMax))
   }
 
   /**
@@ -94,4 +118,10 @@ export class Admission implements Ledger {
     this.#accounts.set(key, account)
     return account
   }
+}
+
+function refusalOf(scope: QuotaScope, limit: LimitName, quota: Quota): HoldfastError {
+  if (scope !== 'server') return new HttpError(429, 'OVERLOADED', limitMessage(scope, limit, quota[limit]))
+  if (limit !== 'watches') return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
+  return new HoldfastError('OVERLOADED', 'the server has no room for more watches of this client; try again later')
 }

@@ -8,18 +8,24 @@ import type { ClientScope } from '../../model/entity/calls/visitor.js'
 export interface ClientQuota {
   /**
    * Open sockets and event streams.
-   * @defaultValue 64 per caller, and 2,000 per address
+   * @defaultValue 64 per caller, and 2,500 per address
    */
   readonly connections?: number | undefined
   /**
-   * Open watches, inputs and output streams, on all connections together.
-   * @defaultValue 4,000 per caller, and 20,000 per address
+   * Open watches, inputs, output streams and waits for a result on a socket, on all connections together.
+   * @defaultValue an eighth of the server's room per caller, and three quarters per address. With 512 MiB, that is 750
+   * and 4,500. It is at most 4,000 and 20,000.
    */
   readonly watches?: number | undefined
   /**
+   * The ticks per second of all live entities that are watched. An entity counts once, until it has stopped ticking.
+   * @defaultValue 400 per caller, and 5,000 per address. At the default `interval`, that is 20 and 250 entities.
+   */
+  readonly ticksPerSecond?: number | undefined
+  /**
    * The different arguments with which the views of one entity are watched. A view per caller counts for each caller.
    * It also limits the different lengths at which one list is watched.
-   * @defaultValue 300 per caller, and 600 per address
+   * @defaultValue 300 per caller, and 1,200 per address
    */
   readonly feedsPerEntity?: number | undefined
   /**
@@ -58,14 +64,23 @@ export type Quota = Readonly<Record<LimitName, number>>
 export type QuotaScope = ClientScope | 'server'
 
 export const MiB = 1024 * 1024
-const PER_CALLER = { connections: 64, watches: 4_000, feedsPerEntity: 300, callsPerSecond: 200, cpuMsPerSecond: 100 }
+const PER_CALLER = {
+  connections: 64,
+  ticksPerSecond: 400,
+  feedsPerEntity: 300,
+  callsPerSecond: 200,
+  cpuMsPerSecond: 100,
+}
 const PER_ADDRESS = {
-  connections: 2_000,
-  watches: 20_000,
-  feedsPerEntity: 600,
+  // Half of this is for anonymous visitors. A thousand of them need more than a thousand, because a page that moves has two.
+  connections: 2_500,
+  ticksPerSecond: 5_000,
+  feedsPerEntity: 1_200,
   callsPerSecond: 1_000,
   cpuMsPerSecond: 400,
 }
+/** The part of the server's watches that is the default quota, and the largest default. */
+const WATCHES = { caller: { share: 1 / 8, max: 4_000 }, address: { share: 3 / 4, max: 20_000 } }
 /** A caller has room for one body of the largest size even in a small host. */
 const CALLER_MEMORY_MB_MIN = 16
 
@@ -74,14 +89,16 @@ export const UNLIMITED = mapLimits(() => Number.POSITIVE_INFINITY)
 /** Validates the option `clientLimits`, and applies its defaults. */
 export function quotasOf(
   options: ClientLimits,
-  server: Pick<Quota, 'connections' | 'memoryMb'>,
+  server: Pick<Quota, 'connections' | 'watches' | 'memoryMb'>,
 ): Readonly<Record<QuotaScope, Quota>> {
   expectClientLimits(options)
   const { perCaller = {}, perAddress = {} } = options
   const callerMb = Math.max(CALLER_MEMORY_MB_MIN, server.memoryMb / 8)
-  const address = withDefaults(perAddress, { ...PER_ADDRESS, memoryMb: 4 * callerMb })
+  const addressMb = Math.max(2 * CALLER_MEMORY_MB_MIN, server.memoryMb / 2)
+  const watchesOf = ({ share, max }: typeof WATCHES.caller) => Math.min(max, Math.ceil(share * server.watches))
+  const address = withDefaults(perAddress, { ...PER_ADDRESS, watches: watchesOf(WATCHES.address), memoryMb: addressMb })
   return {
-    caller: withDefaults(perCaller, { ...PER_CALLER, memoryMb: callerMb }),
+    caller: withDefaults(perCaller, { ...PER_CALLER, watches: watchesOf(WATCHES.caller), memoryMb: callerMb }),
     anonymous: mapLimits((name) => Math.ceil(address[name] / 2)),
     address,
     server: { ...UNLIMITED, ...server },
@@ -104,6 +121,7 @@ function mapLimits<T>(map: (name: LimitName) => T): Record<LimitName, T> {
   return {
     connections: map('connections'),
     watches: map('watches'),
+    ticksPerSecond: map('ticksPerSecond'),
     feedsPerEntity: map('feedsPerEntity'),
     callsPerSecond: map('callsPerSecond'),
     cpuMsPerSecond: map('cpuMsPerSecond'),

@@ -1,12 +1,15 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Visitor } from '../../model/entity/calls/visitor.js'
-import type { Account, Feed, Holdings, Resource } from './account.js'
+import { isBelowDynamicThreshold } from '../../runtime/base/dynamic-threshold.js'
+import type { Account, Feed, Holdings, LiveEntity, Resource } from './account.js'
 import { networkOf } from './client-address.js'
-import type { LimitName } from './client-limits.js'
+import type { LimitName, Quota, QuotaScope } from './client-limits.js'
 import { measureInput } from './input-size.js'
 
 /** A younger request is probably about to end by itself, so it is not evicted. */
 const EVICTABLE_AFTER_MS = 1_000
+/** An account's tickets are ranked at most this often, so that the cost of a refusal does not grow with their number. */
+const RANKING_INTERVAL_MS = 250
 /**
  * A connection's buffers grow without being admitted. If it holds at least `bytesMin`, it is dropped once one of its
  * accounts exceeds its memory limit by `factor`.
@@ -24,11 +27,13 @@ type TicketAccount = Account<Ticket>
 /** What a ticket needs from the `Admission` that has issued it. */
 export interface Ledger {
   readonly server: TicketAccount
+  readonly quotas: Readonly<Record<QuotaScope, Quota>>
   nowMs(): number
   /** Forgets what has expired, if that is due. */
   maybeSweep(): void
   accountOfAddress(address: string | null): TicketAccount
   accountOfClient(caller: string | null, address: string | null): TicketAccount
+  freeWatchesOf(account: TicketAccount): number
   /** Counts a refusal, and returns its error. */
   refuse(account: TicketAccount, limit: LimitName): HoldfastError
 }
@@ -160,13 +165,23 @@ export class Ticket {
    */
   admitWatch(feed: Feed | null): () => void {
     for (const account of this.#accounts) {
-      const limit = account.utilization('watches') >= 1 ? 'watches' : feed && account.limitOn(feed)
+      const limit = this.#hasRoomForWatch(account) ? feed && account.limitOn(feed) : 'watches'
       if (limit !== null) throw this.#ledger.refuse(account, limit)
     }
     this.#change('watches', 1)
     const releases = feed === null ? [] : this.#accounts.map((account) => account.watch(feed))
     return () => {
       this.#change('watches', -1)
+      for (const release of releases) release(this.#ledger.nowMs())
+    }
+  }
+
+  /** Admits the ticks that a watch causes, until the returned function is called. */
+  admitTicks(entity: LiveEntity): () => void {
+    const full = this.#accounts.find((account) => !account.hasRoomFor(entity))
+    if (full !== undefined) throw this.#ledger.refuse(full, 'ticksPerSecond')
+    const releases = this.#accounts.map((account) => account.keepTicking(entity))
+    return () => {
       for (const release of releases) release(this.#ledger.nowMs())
     }
   }
@@ -180,6 +195,23 @@ export class Ticket {
     for (const resource of ['connections', 'watches', 'bytes'] as const) this.#change(resource, -this.#held[resource])
     for (const account of this.#accounts) account.members.delete(this)
     this.#accounts = []
+  }
+
+  #hasRoomForWatch(account: TicketAccount): boolean {
+    const free = this.#ledger.freeWatchesOf(account)
+    // Anonymous visitors can be told apart only by their connections, so each of those gets the quota of a caller.
+    if (account.scope === 'anonymous' && this.#held.watches >= this.#ledger.quotas.caller.watches) return false
+    return isBelowDynamicThreshold({ held: this.#watchesOfClientIn(account), free })
+  }
+
+  /** What this ticket's client holds, as one of those that compete for the account. */
+  #watchesOfClientIn({ scope }: TicketAccount): number {
+    // A caller does not compete with itself.
+    if (scope === 'caller') return 0
+    if (scope === 'anonymous') return this.#held.watches
+    const isAddressLimited = Number.isFinite(this.#addressAccount.quota.watches)
+    if (scope === 'server' && isAddressLimited) return this.#addressAccount.held.watches
+    return this.#clientAccount?.scope === 'caller' ? this.#clientAccount.held.watches : this.#held.watches
   }
 
   #change(resource: Resource, amount: number): void {
@@ -210,20 +242,29 @@ export class Ticket {
 
   /** Returns this ticket, unless an evictable one outweighs it. */
   #heaviestIn(account: TicketAccount, resource: Resource): Ticket {
-    const issuedMsMax = this.#ledger.nowMs() - EVICTABLE_AFTER_MS
-    let heaviest: Ticket = this
-    for (const other of account.members) {
-      const isEvictable = other.#held[resource] > 0 && other.#issuedMs <= issuedMsMax
-      if (isEvictable && other.#outweighs(heaviest, resource)) heaviest = other
-    }
-    return heaviest
+    const ranked = this.#rankingOf(account, resource)
+    const holdsNothing = (ticket: Ticket) => !account.members.has(ticket) || ticket.#held[resource] <= 0
+    while (ranked.length > 0 && holdsNothing(ranked.at(-1)!)) ranked.pop()
+    const heaviest = ranked.at(-1)
+    return heaviest !== undefined && heaviest.#compareWeight(this, resource) > 0 ? heaviest : this
+  }
+
+  /** Returns the evictable tickets of an account, with the heaviest last. Of two equal ones, the older is the heavier. */
+  #rankingOf(account: TicketAccount, resource: Resource): Ticket[] {
+    const atMs = this.#ledger.nowMs()
+    const ranking = account.rankings[resource]
+    if (ranking !== undefined && atMs - ranking.atMs < RANKING_INTERVAL_MS) return ranking.members
+    const members = [...account.members].filter((ticket) => atMs - ticket.#issuedMs >= EVICTABLE_AFTER_MS)
+    members.reverse().sort((one, other) => one.#compareWeight(other, resource))
+    account.rankings[resource] = { atMs, members }
+    return members
   }
 
   /** Compares the addresses, then the callers, and then the connections themselves. */
-  #outweighs(other: Ticket, resource: Resource): boolean {
+  #compareWeight(other: Ticket, resource: Resource): number {
     const byAddress = this.#addressAccount.held[resource] - other.#addressAccount.held[resource]
     const byClient = this.#clientHoldings[resource] - other.#clientHoldings[resource]
-    return (byAddress || byClient || this.#held[resource] - other.#held[resource]) > 0
+    return byAddress || byClient || this.#held[resource] - other.#held[resource]
   }
 
   get #clientHoldings(): Holdings {

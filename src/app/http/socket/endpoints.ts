@@ -4,11 +4,13 @@
  */
 
 import type { RequestFields } from '../../../browser/protocol.js'
+import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { definitionOf, type EntityDefinition, handlerOf } from '../../model/entity/definition.js'
 import { liveViewOf } from '../../model/entity/live/definition.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
+import { LEASE_MS } from '../../runtime/base/messages.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
 import type { Exposure } from '../expose.js'
 import { isListExposure } from '../lists/definition.js'
@@ -103,6 +105,7 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
   const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
   const action = prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
+  admitTicks(request, definition, id)
   const target = { type, id, view: [name, ...args], isLive, checkedArgs: action.checkedHash?.() } as const
   // A live view has no value until somebody is present, so its caller is present as soon as the host admits the watch.
   if (isLive) {
@@ -111,4 +114,18 @@ async function serveWatch(request: SocketRequest, definition: EntityDefinition):
     session.presence.maybeHold(request)
   }
   return followWithRetries(request, () => sendChanges(request, target))
+}
+
+/** A named caller who watches any view of a live entity is present in it, and so makes it tick. */
+function admitTicks({ access, session, signal }: SocketRequest, definition: EntityDefinition, id: string): void {
+  const { type, live, presence } = definition
+  if (live === undefined || access.caller === null || signal.aborted) return
+  // The caller of a socket that breaks stays present until its lease has expired, and then for the grace period.
+  const lingerMs = LEASE_MS + presence!.graceMs
+  const release = session.ticket.admitTicks({
+    name: `${type}/${id}`,
+    ticksPerSecond: 1_000 / live.intervalMs,
+    lingerMs,
+  })
+  onAbort(signal, release)
 }

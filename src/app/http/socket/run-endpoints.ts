@@ -160,6 +160,8 @@ async function serveResult(request: SocketRequest): Promise<unknown> {
   const { type, id } = targetOf(request)
   const action = { operation: 'result', id } as const
   await access.authorize(action)
+  // The wait may last for as long as the socket, and costs as much as a watch.
+  if (!signal.aborted) onAbort(signal, request.session.ticket.admitWatch(null))
   while (!signal.aborted) {
     const [outcome] = await Promise.allSettled([authorizedRun(request, type, id).result({ timeout: RESULT_WAIT_MS })])
     await access.renew(action)

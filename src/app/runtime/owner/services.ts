@@ -23,6 +23,7 @@ import type { CommitBatcher } from './commit-batcher.js'
 import type { CpuQuotas } from './cpu-quotas.js'
 import type { Fence } from './fence.js'
 import type { FeedBudget } from './watch/feed-budget.js'
+import type { PollBudget } from './watch/poll-budget.js'
 
 /** What all shards of a host share. */
 export interface HostServices {
@@ -45,6 +46,7 @@ export interface HostServices {
   }
   readonly blockingHandlers: BlockingHandlers
   readonly cpuQuotas: CpuQuotas
+  readonly pollBudget: PollBudget
   /** Every read of an index awaits this first, so that it does not get the entries from before a migration. */
   readonly refreshWaits: { wait(type: string): Promise<void> }
   readonly memory: {

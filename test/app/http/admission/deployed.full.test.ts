@@ -23,7 +23,7 @@ import { CliHarness } from '../../../cli/harness.js'
 import { root } from '../../../conventions/project.js'
 import { ProjectFolder } from '../../../support/project-folder.js'
 import { upTo } from '../../runtime/entities/fixtures.js'
-import { type Answer, type Target, TRANSPORTS, Visitor } from './visitor.js'
+import { type Answer, pathOf, type Target, TRANSPORTS, Visitor } from './visitor.js'
 
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
@@ -41,7 +41,7 @@ let visitors = 1
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   const options = { apps: null, listen: '127.0.0.1', insecure: false, memoryMb: 8_192, spares: 0, logger: silentLogger }
-  const http = new Map([...NAMES, 'fragile'].map((name) => [name, 0]))
+  const http = new Map([...NAMES, 'games', 'fragile'].map((name) => [name, 0]))
   runner = await startRunnerService(cluster.db, { ...options, http })
 })
 afterAll(async () => {
@@ -120,10 +120,10 @@ const SITES: Record<TemplateName, Site> = {
   },
 }
 
-/** Logs a new visitor in, from an address of its own. */
-async function arrive(url: string, site: Site) {
+/** Logs a new visitor in, by default from an address of its own. */
+async function arrive(url: string, site: Site, address?: string) {
   visitors++
-  const localAddress = `127.0.0.${visitors}`
+  const localAddress = address ?? `127.1.${Math.floor(visitors / 250)}.${1 + (visitors % 250)}`
   // The shop allows only letters in a name.
   const name = `guest${visitors}`.replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!)
   const response = site.login && (await new Visitor(url, { localAddress }).send('POST', ...site.login(name)))
@@ -132,6 +132,7 @@ async function arrive(url: string, site: Site) {
   const user = typeof body.user === 'string' ? body.user : name
   await site.prepare?.(name)
   return {
+    localAddress,
     visitor: new Visitor(url, { localAddress, headers: { cookie } }),
     view: site.view(user),
     command: site.command(user),
@@ -154,7 +155,8 @@ interface Attack {
   readonly what: string
   /** The default is every template. */
   readonly templates?: readonly TemplateName[]
-  run(eve: Guest): Promise<Answer[]>
+  /** `arriveBeside` logs in another guest at the address of the first. */
+  run(eve: Guest, arriveBeside: () => Promise<Guest>): Promise<Answer[]>
 }
 
 const ATTACKS: Attack[] = [
@@ -199,11 +201,38 @@ const ATTACKS: Attack[] = [
     },
   },
   {
-    what: '4,500 connections that send nothing',
+    what: '12,000 watches of 30 guests at one address',
+    // The auction limits the rate of sign-ups by itself.
+    templates: ['minimal', 'agent', 'arena'],
+    async run({ visitor, view }, arriveBeside) {
+      const answers: Answer[] = []
+      for (const guest of [{ visitor, view }, ...(await Promise.all(upTo(29).map(arriveBeside)))])
+        answers.push(...(await guest.visitor.openSocket().flood(400, { op: 'watch', ...guest.view })))
+      return answers
+    },
+  },
+  {
+    what: '100,000 pipelined GETs on 20 connections',
+    async run({ visitor, view }) {
+      const text = visitor.textOf('GET', pathOf(view)).repeat(5_000)
+      await Promise.all(upTo(20).map(() => visitor.sendRaw(text)))
+      return [{ code: 'CLOSED' }]
+    },
+  },
+  {
+    what: '100,000 queries on 20 sockets',
+    templates: WITH_GATEWAY,
+    async run({ visitor, view }) {
+      const floods = upTo(20).map(() => visitor.openSocket().flood(5_000, { op: 'query', ...view }))
+      return (await Promise.all(floods)).flat()
+    },
+  },
+  {
+    what: '5,000 connections that send nothing',
     templates: WITH_GATEWAY,
     async run({ visitor }) {
       const answers: Answer[] = []
-      await repeat(4_500, () => visitor.openIdle(() => answers.push({ code: 'CLOSED' })))
+      await repeat(5_000, () => visitor.openIdle(() => answers.push({ code: 'CLOSED' })))
       await expect.poll(() => answers.length).toBeGreaterThanOrEqual(500)
       return answers
     },
@@ -242,7 +271,8 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
     'serves an honest visitor during %s',
     async (_, run) => {
       const ann = await arrive(url, site)
-      const attack = run(await arrive(url, site))
+      const eve = await arrive(url, site)
+      const attack = run(eve, () => arrive(url, site, eve.localAddress))
       do await expectServed(ann)
       while ((await Promise.race([attack, sleep(200, null)])) === null)
       await expectServed(await arrive(url, site))
@@ -251,10 +281,48 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
     },
   )
 
+  if (name === 'minimal')
+    it('serves a thousand visitors behind one address', async () => {
+      const refusals = new Set<string | undefined>()
+      await repeat(1_000, async () => {
+        // Like a page, a visitor tries again if the host is short of CPU time, or hands over a shard.
+        for (;;) {
+          const { visitor, view } = await arrive(url, site, '127.2.0.1')
+          const { code, message } = await TRANSPORTS["a socket's watch"](visitor, view)
+          if (code === 'OK') return
+          refusals.add(message)
+          expect(message ?? '').not.toMatch(/clientLimits|no room|too many/)
+          visitor.leave()
+          await sleep(1_000)
+        }
+      })
+      expect(await cli(`logs ${name}`), [...refusals].join()).not.toContain('the host ended')
+    })
+
   if (name === 'agent')
     it('does not take a name from the URL', async () => {
       expect((await fetch(`${url}/conversation/ann%40acme/chat?user=ann@acme`)).status).toBe(403)
     })
+})
+
+it.runIf(hasAddresses)('a player who watches 3,500 rooms of the guide to games keeps at most 80 ticking', async () => {
+  await deploy(join(root, 'docs/snippets/games/app.ts'), 'games')
+  const playerOf = (name: string, localAddress: string) =>
+    new Visitor(runner.urls.get('games')!, { localAddress, headers: { authorization: `Bearer ${name}` } })
+  const codeOf = (n: number) =>
+    String(n)
+      .replace(/\d/g, (digit) => 'ABCDEFGHIJ'[Number(digit)]!)
+      .padStart(6, 'Z')
+  async function openRoom(socket: ReturnType<Visitor['openSocket']>, n: number): Promise<Answer> {
+    await socket.ask('call', { type: 'room', id: codeOf(n), name: 'create' })
+    return socket.ask('watch', { type: 'room', id: codeOf(n), name: 'players' })
+  }
+  const eve = playerOf('eve', '127.3.0.1').openSocket()
+  const answers = await repeat(3_500, (n) => openRoom(eve, n))
+  expect(answers.filter(({ code }) => code === 'OK').length).toBeLessThanOrEqual(80)
+  expect(answers.some(({ message }) => message?.includes('perCaller.ticksPerSecond'))).toBe(true)
+  expect(await openRoom(playerOf('ann', '127.3.0.1').openSocket(), 3_501)).toEqual({ code: 'OK' })
+  await cli('app stop games')
 })
 
 const FRAGILE = `
@@ -305,9 +373,9 @@ describe.runIf(hasAddresses)('a new release with code that an input can crash', 
     ['loop', (n: number) => `/sums/loop/loop${n}?args=[1e12]`],
     ['use up the memory', (n: number) => `/sums/fill/fill${n}?args=[1e12]`],
     ['throw from a timer', () => '/throw'],
-  ])('is not rolled back by three requests that %s', async (_, pathOf) => {
+  ])('is not rolled back by three requests that %s', async (_, crashPathOf) => {
     for (const n of upTo(3)) {
-      expect(await visit().ask('GET', pathOf(n))).toEqual({ code: 'CLOSED' })
+      expect(await visit().ask('GET', crashPathOf(n))).toEqual({ code: 'CLOSED' })
       await untilServed('other')
     }
     expect(await statusOf('fragile')).toMatchObject({ release: 2, failedRelease: null })

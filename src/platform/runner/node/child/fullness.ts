@@ -18,5 +18,6 @@ export function fullnessOf(
   const { connections = 0, watches = 0 } = gateway?.held ?? {}
   const pagesMb = (connections * KIB_OF.connection + watches * KIB_OF.watch + watchers * KIB_OF.watcher) / 1_024
   const ofMemory = pagesMb / (pagesMb + Math.max(1, freeMb))
-  return Math.max(fullness, ofMemory, gateway?.utilization('connections') ?? 0, gateway?.utilization('bytes') ?? 0)
+  const ofGateway = (['connections', 'watches', 'bytes'] as const).map((each) => gateway?.utilization(each) ?? 0)
+  return Math.max(fullness, ofMemory, ...ofGateway)
 }
