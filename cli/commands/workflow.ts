@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { parseLabels } from '../../src/app/model/workflow/api/labels.js'
 import { taskLabel } from '../../src/app/model/workflow/api/task-label.js'
 import { readHosts, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
+import { nextStepFor } from '../../src/app/runtime/storage/inspect/run-code.js'
 import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/runtime/storage/inspect/runs.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { type AppCommandOptions, appOption, findTypes } from '../admin/apps.js'
@@ -85,7 +86,12 @@ function countCommand(context: Context): Command {
       const counts = await withCluster(context, options, (db) => readCounts(db, options, name))
       const rows = counts.map((each) => [each.app, each.workflow, ...RUN_STATUSES.map((status) => each[status])])
       const headings = ['APP', 'WORKFLOW', ...RUN_STATUSES.map((status) => status.toUpperCase())]
-      await writeResult(context.terminal, options, counts, table(headings, rows) + formatCodeCounts(counts))
+      await writeResult(
+        context.terminal,
+        options,
+        counts,
+        table(headings, rows) + formatCodeCounts(counts) + formatPatches(counts),
+      )
     })
 }
 
@@ -93,12 +99,16 @@ function countCommand(context: Context): Command {
 function formatCodeCounts(counts: Awaited<ReturnType<typeof readCounts>>): string {
   const rows = counts
     .filter((each) => each.diverged + each.unchecked + each.onOldVersion + each.onOldPatch > 0)
-    .map(({ app, workflow, diverged, unchecked, onOldVersion, onOldPatch, byOldPatch }) => {
-      const patches = Object.entries(byOldPatch).map(([name, runs]) => `${name}: ${runs}`)
-      return [app, workflow, diverged, unchecked, onOldVersion, onOldPatch, oneLine(patches.join(', '))]
-    })
-  const headings = ['APP', 'WORKFLOW', 'DIVERGED', 'NOT CHECKED YET', 'OLD VERSION', 'OLD PATCH', 'BY PATCH']
+    .map((each) => [each.app, each.workflow, each.diverged, each.unchecked, each.onOldVersion, each.onOldPatch])
+  const headings = ['APP', 'WORKFLOW', 'DIVERGED', 'NOT CHECKED YET', 'OLD VERSION', 'OLD PATCH']
   return rows.length === 0 ? '' : `\n${table(headings, rows)}`
+}
+
+function formatPatches(counts: Awaited<ReturnType<typeof readCounts>>): string {
+  const rows = counts.flatMap(({ app, workflow, patches, unchecked }) =>
+    patches.map((patch) => [app, workflow, oneLine(patch.name), patch.runs, nextStepFor(patch, unchecked)]),
+  )
+  return rows.length === 0 ? '' : `\n${table(['APP', 'WORKFLOW', 'PATCH', 'RUNS', 'NEXT STEP'], rows)}`
 }
 
 function tasksCommand(context: Context): Command {

@@ -18,8 +18,8 @@ import { HoldfastError } from '../common/base/errors.js'
  * const remind = workflow('remind', (ctx) => ctx.sleep('wait', '3d'))
  * await checkReplay(remind, await readFile('test/fixtures/remind.json', 'utf8'))
  * ```
- * @throws Error with the name `DivergenceError` if the code asks for other steps than the journal has. The message shows
- * the difference. HoldfastError `INVALID_ARGUMENT` if the journal is of another function or version.
+ * @throws Error with the name `DivergenceError` if the code asks for other steps than the journal has, or lacks a patch
+ * that the run has taken. The message shows the difference. HoldfastError `INVALID_ARGUMENT` if the journal is of another function or version.
  */
 export async function checkReplay<Input, Result, Signals>(
   definition: Workflow<Input, Result, Signals>,
@@ -35,7 +35,9 @@ export async function checkReplay<Input, Result, Signals>(
       'the result of run.journal() or the output of holdfast workflow journal',
     )
   expectSameFunction(definition, recorded)
-  const { fault } = await replay(callFor(definition, recorded), recorded.turns, async () => {})
+  const { fault, patches } = await replay(callFor(definition, recorded), recorded.turns, async () => {})
+  const reason = patches.reasonToDecline()
+  if (reason !== undefined) throw faultError('DivergenceError', `${recorded.workflow}/${recorded.id}: ${reason}`)
   if (fault === null) return
   const difference = differenceIn(fault)
   // Any other message has its own advice.

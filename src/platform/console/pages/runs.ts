@@ -3,6 +3,7 @@ import type { RunCounts, RunSummary } from '../../../app/model/workflow/api/run-
 import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
 import type { RunStatus } from '../../../app/model/workflow/api/types.js'
 import { readHosts, type StoredEntityType } from '../../../app/runtime/storage/inspect/lists.js'
+import { nextStepFor } from '../../../app/runtime/storage/inspect/run-code.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../../../app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { action, field, search } from '../form-controls.js'
@@ -88,6 +89,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
       list,
       section('Tasks required by open runs', table(['Task', 'Runs', 'Workers'], taskRows)),
       oldCodeSection(counts),
+      patchesSection(counts),
     ],
   }
 }
@@ -105,6 +107,11 @@ function oldCodeSection({ onOldVersion, byOldPatch }: RunCounts): Content {
   const rows = Object.entries(byOldPatch).map(([patch, runs]) => [`From before the patch ${patch}`, count(runs)])
   if (onOldVersion > 0) rows.unshift(['Another version of the function', count(onOldVersion)])
   return rows.length > 0 && section('Open runs on old code', table(['Code', 'Runs'], rows))
+}
+
+function patchesSection({ patches, unchecked }: RunCounts): Content {
+  const rows = patches.map((patch) => [patch.name, count(patch.runs), nextStepFor(patch, unchecked)])
+  return rows.length > 0 && section('Patches', table(['Patch', 'Runs', 'Next step'], rows))
 }
 
 function statusTiles(request: ConsoleRequest, counts: readonly RunCounts[], path: string, params: Params): Content {

@@ -76,7 +76,7 @@ describe('a journal', () => {
       expect(await run.journal()).toEqual({
         ...{ workflow: 'brief', id: 'b', version: 1, round: 0, input: 5 },
         turns: [
-          { at, steps: [{ name: 'wallet.add', type: 'command', hash }], patches: ['#patch:fix'] },
+          { at, steps: [{ name: 'wallet.add', type: 'command', hash }], patches: ['#patch:fix', '#needs:fix'] },
           {
             at,
             outcome: { step: 'wallet.add', value: 5, bytes },

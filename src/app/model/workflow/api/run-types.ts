@@ -327,12 +327,24 @@ export interface RunFilter {
   readonly limit?: number | undefined
 }
 
+/** A patch of a workflow function, and how many open runs keep it from being retired. */
+export interface PatchStatus {
+  readonly name: string
+  /** The method of `ctx` with which the code must name the patch while `runs` is above 0. */
+  readonly call: 'patched' | 'deprecatePatch'
+  /**
+   * The open runs that need that call. Once this and `unchecked` are 0, and all hosts have the same code, `patched` can
+   * become `deprecatePatch`, or `deprecatePatch` can be deleted.
+   */
+  readonly runs: number
+}
+
 /**
  * How the open runs of a workflow function stand with its current code. Hosts replay all of them in the background after
  * each deploy or rollback, and whenever one of your own hosts starts or stops. For a graph, all counts are 0.
  */
 export interface RunCodeCounts {
-  /** The runs that the code cannot replay. They go on by themselves once it can. */
+  /** The runs that the code cannot replay, or for which it lacks a patch. They go on by themselves once that is fixed. */
   readonly diverged: number
   /** The runs that have yet to be replayed. Until this is 0, `diverged` and the counts of patches may be too low. */
   readonly unchecked: number
@@ -342,6 +354,8 @@ export interface RunCodeCounts {
   readonly onOldPatch: number
   /** Those runs by the name of the patch. A patch that is not listed no longer needs its old branch. */
   readonly byOldPatch: Readonly<Record<string, number>>
+  /** The patches that the code has named in the last replay of the open runs, by name. No run needs any other. */
+  readonly patches: readonly PatchStatus[]
 }
 
 /** The number of a workflow's runs in each status. */

@@ -14,7 +14,7 @@ import type { StepSpec } from '../graphs/graph.js'
 import { rejection } from '../reducers/context.js'
 import { isPlaceholder, type Redelivery } from '../reducers/restart-reducer.js'
 import { type JournalEntry, messageNameOf, type StoredTurn, validTurns } from '../rows/journal.js'
-import { allSteps, type FunctionRun, type QueuedSignal } from '../state/run.js'
+import { allSteps, type FunctionRun, needsOtherCode, type QueuedSignal } from '../state/run.js'
 import { MAIN_STEP } from '../state/step.js'
 import { listDiscarded } from '../state/unread-signals.js'
 
@@ -156,7 +156,7 @@ function forgottenSignalsOf(
 export function needsForce(run: FunctionRun, step: JournalStep | StepSpec, isSibling: boolean): boolean {
   const { type, isTransaction } = step
   if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
-  if (run.function.hasDiverged) return true
+  if (needsOtherCode(run)) return true
   return isSibling || isTransaction === true || (type !== 'task' && type !== 'step')
 }
 

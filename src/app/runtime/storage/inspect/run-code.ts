@@ -3,10 +3,13 @@
  * comes from the records of the workflow's shards, and from the app's list of hosts.
  */
 import { hash, type ShardRecord } from '../../../model/entity/rows.js'
-import type { RunCodeCounts } from '../../../model/workflow/api/run-types.js'
+import type { PatchStatus, RunCodeCounts } from '../../../model/workflow/api/run-types.js'
 import { functionVersionOf } from '../../../model/workflow/api/task-label.js'
 import { TAGS } from '../../../model/workflow/views/listing.js'
 import type { RegisteredHost } from '../../routing/registry.js'
+
+/** Each patch has a counter in a shard's record, which every batch rewrites. Further ones share the counter of this name. */
+export const OTHER_PATCHES = '(others)'
 
 /** The live hosts that have some version of one workflow function. */
 export interface Fleet {
@@ -30,8 +33,7 @@ export function fleetOf(workflow: string, registered: Iterable<readonly [string,
     .sort((a, b) => generationOf(b) - generationOf(a) || b.version - a.version)
   const [newest] = hosts
   if (newest === undefined) return null
-  // The hosts of one generation run the same code. Any process of the user's own may have new code.
-  const codes = new Set(hosts.map(({ planned, name }) => String(planned?.generation ?? name)))
+  const codes = new Set(hosts.map((host) => codeOf(host.name, host)))
   // A deployed host without the workflow's shards runs an earlier release, for the runs of an earlier version.
   const current = hosts.find(({ entityTypes }) => entityTypes.some(({ type }) => type === workflow)) ?? newest
   return {
@@ -40,6 +42,11 @@ export function fleetOf(workflow: string, registered: Iterable<readonly [string,
     version: Math.max(...versionsOn(current)),
     hosts,
   }
+}
+
+/** Identifies a host's code. The hosts of one generation run the same. Any process of the user's own may have new code. */
+export function codeOf(name: string, host: RegisteredHost | undefined): string {
+  return String(host?.planned?.generation ?? name)
 }
 
 export function openRunsIn({ counts = {} }: Pick<ShardRecord, 'counts'>): number {
@@ -54,20 +61,49 @@ export function codeCountsOf(
 ): RunCodeCounts {
   const totals = { diverged: 0, unchecked: 0, onOldVersion: 0, onOldPatch: 0 }
   const byOldPatch = new Map<string, number>()
+  const byDeprecatedPatch = new Map<string, number>()
+  const calls = new Map<string, PatchStatus['call']>()
+  const generation = Math.max(0, ...shardRecords.map((record) => record?.replayCheck?.generation ?? 0))
   for (const record of shardRecords.filter((each) => each !== undefined)) {
     const { counts = {}, replayCheck } = record
     const isOutdated = fleet !== null && fleet.fingerprint !== replayCheck?.fingerprint
     totals.unchecked += Math.min(openRunsIn(record), isOutdated ? Infinity : (replayCheck?.unchecked ?? 0))
     totals.diverged += counts[TAGS.diverged] ?? 0
     totals.onOldPatch += counts[TAGS.onOldPatch] ?? 0
+    // A shard without open runs may still have the result for earlier code.
+    const patchCalls = isOutdated || replayCheck?.generation !== generation ? [] : (replayCheck.patches ?? [])
+    for (const [name, call] of patchCalls) if (calls.get(name) !== 'patched') calls.set(name, call)
     const currentVersion = fleet?.version ?? replayCheck?.version
     for (const [name, count] of Object.entries(counts)) {
       const version = functionVersionOf(workflow, name)
       if (version !== null && version !== (currentVersion ?? version)) totals.onOldVersion += count
-      if (!name.startsWith(TAGS.patchPrefix)) continue
-      const patch = name.slice(TAGS.patchPrefix.length)
-      byOldPatch.set(patch, (byOldPatch.get(patch) ?? 0) + count)
     }
+    addCounts(byOldPatch, counts, TAGS.patchPrefix)
+    addCounts(byDeprecatedPatch, counts, TAGS.deprecatedPrefix)
   }
-  return { ...totals, byOldPatch: Object.fromEntries([...byOldPatch].sort()) }
+  for (const name of byDeprecatedPatch.keys()) if (!calls.has(name)) calls.set(name, 'deprecatePatch')
+  for (const name of byOldPatch.keys()) calls.set(name, 'patched')
+  const patches = [...calls].sort().map(([name, call]) => {
+    const counters = call === 'patched' ? byOldPatch : byDeprecatedPatch
+    return { name, call, runs: counters.get(name) ?? counters.get(OTHER_PATCHES) ?? 0 }
+  })
+  return { ...totals, byOldPatch: Object.fromEntries([...byOldPatch].sort()), patches }
+}
+
+/** Tells the author what to do about a patch. `unchecked` is the number of runs that have yet to be replayed. */
+export function nextStepFor({ call, runs }: PatchStatus, unchecked: number): string {
+  if (runs > 0 && call === 'patched') return 'keep ctx.patched: these runs have taken the old path'
+  if (runs > 0) return 'keep ctx.deprecatePatch: ctx.patched has returned true in these runs'
+  if (unchecked > 0) return 'wait until all open runs have been checked'
+  const step = call === 'patched' ? 'replace ctx.patched with ctx.deprecatePatch' : 'delete ctx.deprecatePatch'
+  return `${step}, once all hosts have this code`
+}
+
+/** Adds the counters whose names have the prefix to `sums`, by the rest of their names. */
+function addCounts(sums: Map<string, number>, counts: Readonly<Record<string, number>>, prefix: string): void {
+  for (const [tag, count] of Object.entries(counts)) {
+    if (!tag.startsWith(prefix)) continue
+    const name = tag.slice(prefix.length)
+    sums.set(name, (sums.get(name) ?? 0) + count)
+  }
 }
