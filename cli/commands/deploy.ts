@@ -58,7 +58,7 @@ rolled back. The command returns once old code takes no new work.`,
 export function rollbackCommand(context: Context): Command {
   return clusterCommand('rollback', {
     details:
-      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are replayed afterwards, in the background. A deploy in progress is cancelled.",
+      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are replayed afterwards, in the background. A deploy in progress is cancelled.\nNo later release is started again, unless you name it here. Runs that need its code wait for a fix.",
     examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],
   })
     .addArgument(appArgument())

@@ -36,6 +36,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   outbox: 'Show the senders',
   deadLetter: 'Resend or discard',
   index: 'Show the entity',
+  rolledBackRun: 'Show runs',
   stuckRun: 'Inspect and retry',
   consumerLag: 'Show the consumer',
   failedCommit: 'Retry or skip',
@@ -68,7 +69,10 @@ export function attentionItem(problem: Problem): AttentionItem {
     tone: toneOfProblem(problem),
     title: problemTitle(problem),
     place: type === undefined ? app : `${app} / ${typeLabel(type)}`,
-    cause: [example, kind === 'deployment' || kind === 'leftoverSchedule' ? withCode(cause) : withoutChildIds(cause)],
+    cause: [
+      example,
+      ['deployment', 'leftoverSchedule', 'rolledBackRun'].includes(kind) ? withCode(cause) : withoutChildIds(cause),
+    ],
     repair: kind === 'unchecked' ? undefined : { label: REPAIR_LABELS[kind], url: repairUrl(problem) },
   }
 }
@@ -228,6 +232,8 @@ function repairUrl({ kind, app, type, id }: Problem): string {
       return urlOf(PATHS.entity, { app, type, id })
     case 'deadLetter':
       return urlOf(PATHS.deadLetters, { app, type })
+    case 'rolledBackRun':
+      return urlOf(PATHS.runs, { app, type })
     case 'stuckRun':
       return urlOf(PATHS.runs, { app, type, status: 'stuck' })
     case 'consumerLag':

@@ -10,10 +10,16 @@ export function applyRollback(spec: AppSpec, { failure }: Plan): AppSpec {
   const { release, rolledBackTo } = failure
   // Any runner can write a failure, which must not activate a release that no deploy has let through.
   if (release !== spec.release || !spec.history.includes(rolledBackTo)) return spec
+  if (spec.rolledBack.includes(rolledBackTo)) return spec
   const others = spec.history.filter((each) => each !== release && each !== rolledBackTo)
-  // The failed release comes last, so that it provides only the tasks that no other release has.
   const history = [rolledBackTo, ...others, release]
-  return { ...spec, generation: spec.generation + 1, release: rolledBackTo, history }
+  const rolledBack = [...new Set([...rolledBackAfter(spec, rolledBackTo), release])]
+  return { ...spec, generation: spec.generation + 1, release: rolledBackTo, history, rolledBack }
+}
+
+/** A rollback to `release` rolls back all later releases, because each may have the same fault. */
+export function rolledBackAfter({ history, rolledBack }: AppSpec, release: number): number[] {
+  return history.filter((each) => each > release || (each < release && rolledBack.includes(each)))
 }
 
 /** Says what has failed, what was done about it, and what is left to do. */

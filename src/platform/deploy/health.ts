@@ -8,7 +8,7 @@ import {
   readTypeProblems,
 } from '../../app/runtime/diagnostics/problems.js'
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
-import { readEntityTypes, readHosts } from '../../app/runtime/storage/inspect/lists.js'
+import { readEntityTypes, readHosts, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { connectionOf } from '../../client/connections.js'
 import { encodeKey } from '../../client/data/keys.js'
 import type { Holdfast } from '../../client/types.js'
@@ -17,6 +17,7 @@ import { deployKeys } from '../../common/base/app-keys.js'
 import { hasDeployment } from './spec.js'
 import { readAppStatus } from './status.js'
 import type { AppStatus } from './types.js'
+import { describeWaitingRuns, readWaitingRuns } from './waiting-runs.js'
 
 /** The states that need an operator's attention. */
 const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'unreachable', 'paused']
@@ -69,12 +70,13 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const hosted = new Set(hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type)))
   // Runners start the hosts of a deployed app, and its state says so if they cannot.
   const needsHosts = !isDeployed && pause === null
-  const ofTypes = types
-    .filter(({ type }) => only?.includes(type) ?? true)
-    .map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
+  const checked = types.filter(({ type }) => only?.includes(type) ?? true)
+  const workflows = checked.filter(({ category }) => category === 'workflow')
+  const ofTypes = checked.map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
   const problems = [
     ...deploymentProblems(app, deployment, pause),
     ...overloadProblems(app, hosts),
+    ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
     ...(await Promise.all(ofTypes)).flat(),
   ]
   const selfManaged = hosts.length > 0 ? 'active' : 'no host'
@@ -98,6 +100,23 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
     hosts: allHosts.filter(({ up }) => up),
     types: allTypes.filter((_, at) => isReadable[at]),
   }
+}
+
+async function rolledBackProblems(
+  query: HealthQuery,
+  app: string,
+  workflows: readonly StoredEntityType[],
+): Promise<Problem[]> {
+  const findings = await orUnchecked(query, async () =>
+    (await readWaitingRuns({ db: query.db, app }, workflows)).map((runs) => ({
+      kind: 'rolledBackRun' as const,
+      type: runs.workflow.type,
+      category: 'workflow' as const,
+      count: runs.count,
+      cause: describeWaitingRuns(runs),
+    })),
+  )
+  return findings.map((finding) => ({ app, ...finding }))
 }
 
 function overloadProblems(app: string, hosts: readonly { host: string; overload?: Overload }[]): Problem[] {

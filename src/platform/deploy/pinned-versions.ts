@@ -40,7 +40,7 @@ export async function strandedRunsProblem(
   if (runs.length > RUNS_CHECKED_MAX) return describe(gone, `one of over ${RUNS_CHECKED_MAX} open runs`)
   while (runs.length > 0) {
     const batch = runs.splice(0, CONCURRENT_READS)
-    const states = await Promise.all(batch.map((run) => readIfPresent(store, run)))
+    const states = await Promise.all(batch.map((run) => readRunIfPresent(store, run)))
     for (const [at, { workflow, id }] of batch.entries()) {
       const state = states[at]
       const own = `${workflow.type}@${state?.version}`
@@ -89,7 +89,7 @@ async function listOpenRuns({ db, app }: AppStore): Promise<OpenRun[]> {
   return runs
 }
 
-async function readIfPresent({ db, app }: AppStore, { workflow, id }: OpenRun): Promise<RunState | null> {
+export async function readRunIfPresent({ db, app }: AppStore, { workflow, id }: OpenRun): Promise<RunState | null> {
   try {
     return await readRun(db, { shard: { app, type: workflow.type, number: shardNumber(id, workflow.shards) }, id })
   } catch (error) {

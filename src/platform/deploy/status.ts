@@ -140,7 +140,7 @@ async function plannedState(
  */
 async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: number): Promise<string | null> {
   if (release === spec.release) return null
-  const provided = taskProviders(await readManifests(store, spec.history)).get(release) ?? []
+  const provided = taskProviders(await readManifests(store, spec.history), spec.rolledBack).get(release) ?? []
   const needed = (await readRequiredTasks(store)).filter((id) => provided.includes(id))
   if (needed.length === 0) return null
   const problem = `open runs need ${needed.join(', ')}, which only that release has`

@@ -84,8 +84,11 @@ export interface Activated {
 export interface ReleaseInfo extends ReleaseRow {
   readonly release: number
   readonly createdAt: number
-  /** An `incomplete` release was never activated: its deploy is in progress, or was interrupted. */
-  readonly status: 'active' | 'inactive' | 'incomplete'
+  /**
+   * An `incomplete` release was never activated: its deploy is in progress, or was interrupted. One
+   * that is `rolled back` is not started for its tasks.
+   */
+  readonly status: 'active' | 'inactive' | 'rolled back' | 'incomplete'
   /** The tasks for which an inactive release is kept, because no release that was active later has them. */
   readonly providedTasks: readonly string[]
 }

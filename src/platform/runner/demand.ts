@@ -28,7 +28,7 @@ export interface Situation {
   readonly plan: Plan
   readonly release: number
   readonly manifest: Manifest
-  /** The earlier releases that are the last to have certain tasks. */
+  /** The earlier releases that are the last to have certain tasks, and have not been rolled back. */
   readonly providers: ReadonlyMap<number, { readonly tasks: readonly string[]; readonly memoryMb: number }>
   /** By host id, the last reported load of the hosts that have not been told to stop. */
   readonly loads: ReadonlyMap<number, HostLoad>
@@ -78,7 +78,7 @@ export function verdictOnWork(situation: Situation, due: Due | null): Verdict {
   const provided = [...manifest.tasks.map(({ id }) => id), ...[...providers.values()].flatMap(({ tasks }) => tasks)]
   const missing = [...loads.values()].flatMap(({ queued }) => Object.keys(queued)).find((id) => !provided.includes(id))
   const reason = missing
-    ? `runs are waiting for the task ${missing}, which no release exports; deploy it, or terminate them`
+    ? `runs are waiting for the task ${missing}, which no release exports, unless it was rolled back; deploy it, or terminate them`
     : `it is needed for ${due.reason}`
   return { isAwake: true, reason, wakeAt: null }
 }

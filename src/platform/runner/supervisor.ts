@@ -69,7 +69,9 @@ export class Supervisor {
       onCrash: () => this.crashes.set(state.app, (this.crashes.get(state.app) ?? 0) + 1),
     })
     this.#hosts.add(host)
-    if (hasMemory && !this.isDraining && isActive(planned) && planned.generation === spec.generation)
+    // Any runner can write the plan, so only the spec says which code may run.
+    const mayRun = planned.generation === spec.generation && !spec.rolledBack.includes(planned.release)
+    if (hasMemory && !this.isDraining && isActive(planned) && mayRun)
       void host.start(() => this.#prepare(state, spec, planned))
     else host.stop()
   }

@@ -172,6 +172,9 @@ describe('releases', () => {
   it('are kept if they are among the last 20, or the last to have a task', () => {
     const history = Array.from({ length: 25 }, (_, at) => 25 - at)
     const manifest = (release: number) => manifestOf([task(release <= 2 ? 'old' : 'new', () => {})], SETTINGS)
-    expect(releasesToKeep(new Map(history.map((each) => [each, manifest(each)])))).toEqual([...history.slice(0, 20), 2])
+    expect(releasesToKeep(new Map(history.map((each) => [each, manifest(each)])), [])).toEqual([
+      ...history.slice(0, 20),
+      2,
+    ])
   })
 })

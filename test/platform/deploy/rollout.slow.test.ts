@@ -41,7 +41,7 @@ describe('a release that crashes', () => {
       await updateEnv(platform.context(), { A: { value: '1' } })
       const message = expect.stringMatching(/^release 2 of shop crashed.*boom$/)
       expect(await platform.status()).toMatchObject({ state: 'awake', release: 1, failedRelease: { message } })
-      expect((await listReleases(platform.context())).map(({ status }) => status)).toEqual(['inactive', 'active'])
+      expect((await listReleases(platform.context())).map(({ status }) => status)).toEqual(['rolled back', 'active'])
       await platform.deploy(program())
       expect(await platform.status()).toMatchObject({ release: 3, failedRelease: null })
       expect(await rollback(platform.context())).toMatchObject({ release: 1 })

@@ -57,6 +57,7 @@ const NAMES = {
   deadLetter: ['dead letter', 'dead letters'],
   index: ['blocked index', 'blocked indexes'],
   stuckRun: ['stuck run', 'stuck runs'],
+  rolledBackRun: ['run that needs rolled-back code', 'runs that need rolled-back code'],
   consumerLag: ['commit of lag', 'commits of lag'],
   failedCommit: ['commit that cannot be consumed', 'commits that cannot be consumed'],
   missedCommit: ['missed commit', 'missed commits'],

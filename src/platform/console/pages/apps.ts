@@ -174,7 +174,7 @@ function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['fail
     release,
     [
       release === failed?.release ? badge(failed.rolledBackTo === null ? 'crashing' : 'rolled back') : badge(status),
-      status === 'inactive' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`),
+      status !== 'rolled back' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`),
     ],
     time(createdAt),
     author,

@@ -6,6 +6,7 @@ import { readHosts, type StoredEntityType } from '../../../app/runtime/storage/i
 import { nextStepFor } from '../../../app/runtime/storage/inspect/run-code.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../../../app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { describeWaitingRuns, readWaitingRuns } from '../../deploy/waiting-runs.js'
 import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
 import {
@@ -23,6 +24,7 @@ import {
   tiles,
   toneOf,
   urlOf,
+  withCode,
 } from '../layout.js'
 import { problemBadges, problemsOfType } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
@@ -57,6 +59,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     readDeployment(request, app),
     runList(request, [stored], PATHS.runs, { app, type }),
   ])
+  const waiting = deployment === null ? [] : await readWaitingRuns({ db: request.db, app }, [stored])
   const workersOf = (task: string) => hosts.filter(({ up, tasks }) => up && task in tasks).length
   const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [
     taskLabel(task),
@@ -81,6 +84,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
           'bad',
           `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`,
         ),
+      waiting.map((runs) => note('bad', withCode(describeWaitingRuns(runs)))),
       codeNotes(counts, { app, type }),
       statusTiles(request, [counts], PATHS.runs, { app, type }),
       filter.status === 'stuck' &&
