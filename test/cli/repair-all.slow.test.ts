@@ -115,7 +115,9 @@ describe('after a host has started with changed code', () => {
   })
 
   it('count shows the runs that have diverged, and those on an old patch', async () => {
-    expect((await holdfast('count plan')).out).toMatch(/DIVERGED.*BY PATCH\nshop +plan +2 +0 +0 +1 +tax: 1\n/)
+    const { out } = await holdfast('count plan')
+    expect(out).toMatch(/DIVERGED.*OLD PATCH\nshop +plan +2 +0 +0 +1\n/)
+    expect(out).toMatch(/NEXT STEP\nshop +plan +tax +1 +keep ctx.patched/)
   })
 
   it('list --diverged shows each with its difference', async () => {

@@ -218,6 +218,7 @@ describe('many runs', () => {
       onOldVersion: 0,
       onOldPatch: 0,
       byOldPatch: {},
+      patches: [],
     }
     let cluster: SimulatedCluster
     let app: App
