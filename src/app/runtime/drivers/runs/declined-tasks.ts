@@ -7,7 +7,9 @@ export type Entry = readonly [TaskAttempt, (() => JobSpec | null)?]
 
 interface Group {
   readonly by: Decline['by']
-  readonly entries: Fifo<Entry>
+  readonly waiting: Fifo<Entry>
+  /** These go first, because each keeps the state of its run in memory. */
+  readonly prepared: Fifo<Entry>
 }
 
 /**
@@ -20,20 +22,22 @@ export class DeclinedTasks {
 
   add({ by }: Decline, entry: Entry): void {
     const key = by.toSorted().join()
-    const group = this.#groups.get(key) ?? { by, entries: new Fifo<Entry>() }
+    const group = this.#groups.get(key) ?? { by, waiting: new Fifo<Entry>(), prepared: new Fifo<Entry>() }
     this.#groups.set(key, group)
-    group.entries.push(entry)
+    const [, jobOf] = entry
+    const entries = jobOf === undefined ? group.waiting : group.prepared
+    entries.push(entry)
     this.size++
   }
 
-  countFor(worker: WorkerLink): number {
+  countFor(worker: WorkerLink, { mayPrepare }: { mayPrepare: boolean }): number {
     if (this.size === 0) return 0
     const groups = [...this.#groups.values()].filter((group) => mayTake(worker, group))
-    return groups.reduce((sum, { entries }) => sum + entries.size, 0)
+    return groups.reduce((sum, { waiting, prepared }) => sum + prepared.size + (mayPrepare ? waiting.size : 0), 0)
   }
 
-  shiftFor(worker: WorkerLink): Entry | undefined {
-    return this.#shift((group) => mayTake(worker, group))
+  shiftFor(worker: WorkerLink, { mayPrepare }: { mayPrepare: boolean }): Entry | undefined {
+    return this.#shift((group) => mayTake(worker, group) && (mayPrepare || group.prepared.size > 0))
   }
 
   /** Removes and returns a task that none of these workers may take. */
@@ -44,9 +48,9 @@ export class DeclinedTasks {
   #shift(isWanted: (group: Group) => boolean): Entry | undefined {
     for (const [key, group] of this.#groups) {
       if (!isWanted(group)) continue
-      if (group.entries.size === 1) this.#groups.delete(key)
+      if (group.prepared.size + group.waiting.size === 1) this.#groups.delete(key)
       this.size--
-      return group.entries.shift()
+      return group.prepared.shift() ?? group.waiting.shift()
     }
     return undefined
   }

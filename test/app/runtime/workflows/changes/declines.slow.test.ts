@@ -93,6 +93,36 @@ describe('hosts with different code', () => {
   )
 })
 
+it('holds few declined runs in memory while the host with the patch is busy, and holds up no other run', () => {
+  const [RUNS, KEPT] = [40, 5]
+  const reportOf = (isPatched: boolean) =>
+    workflow('order', { shards: 1, concurrencyPerHost: 1 }, async (ctx, usesPatch: boolean) => {
+      if (isPatched && usesPatch) ctx.patched('bank', ctx.runId)
+      await ctx.waitForSignal('shipped')
+      if (usesPatch) await ctx.step('capture', () => provider)
+      return isPatched
+    })
+  const [withPatch, withoutPatch] = [reportOf(true), reportOf(false)]
+  let answer = () => {}
+  const provider = new Promise<void>((resolve) => (answer = resolve))
+  const body = async ({ app, cluster, addHost }: Scenario) => {
+    const runs = await Promise.all(Array.from({ length: RUNS }, () => app.start('order', true)))
+    await cluster.clock.sleep('2s')
+    await addHost([workerOf(withoutPatch)])
+    await cluster.clock.sleep('3s')
+    await Promise.all(runs.map((run) => run.signal('shipped')))
+    expect(await ship([(await app.start('order', false)) as Order])).toEqual([false])
+    await cluster.clock.sleep('2s')
+    const events = await Promise.all(runs.map((run) => run.history()))
+    const stored = events.filter((each) => each.some(({ type }) => type === 'noWorker'))
+    expect(stored.length).toBeGreaterThanOrEqual(RUNS - KEPT - 1)
+    answer()
+    const results = await Promise.all(runs.map((run) => run.result({ timeout: '2m' })))
+    expect(results).toEqual(Array(RUNS).fill(true))
+  }
+  return withHost([withPatch], body, { ...PRODUCTION, limits: { pendingTasksMax: KEPT } })
+})
+
 describe('a run that all hosts decline', () => {
   it('says why it waits, and goes on by itself with the patch', () =>
     withCode(patched, async (scenario) => {
