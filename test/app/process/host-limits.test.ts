@@ -1,29 +1,29 @@
-import { describe, expect, it, vi } from 'vitest'
-import { deployedHostLimits, hostLimits } from '../../../src/app/process/host-limits.js'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { hostLimits, MEMORY_SHARES, memoryShareOf } from '../../../src/app/process/host-limits.js'
 import { withMemoryOptions } from '../../../src/app/runtime/owner/memory.js'
 
 const MiB = 1024 * 1024
-
-describe('the budget for decoded states', () => {
-  it.each([
-    [128, 16],
-    [512, 24],
-    [1_024, 56],
-  ])('of a deployed host with %i MiB is %i MiB', (memoryMb, budgetMb) => {
-    expect(deployedHostLimits(memoryMb).unpackedBytesMax).toBe(budgetMb * MiB)
-  })
-
-  it("follows the limit of the host's container", () => {
-    vi.spyOn(process, 'constrainedMemory').mockReturnValueOnce(640 * MiB)
-    expect(hostLimits().unpackedBytesMax).toBe(32 * MiB)
-  })
-})
+const SHARES = Object.keys(MEMORY_SHARES) as (keyof typeof MEMORY_SHARES)[]
 
 it.each([
-  ['deployed', deployedHostLimits],
-  ['self-managed', hostLimits],
-])('a %s host with 512 MiB caches fewer functions and queues fewer tasks', (_, limitsOf) => {
-  expect(limitsOf(512)).toMatchObject({ executionBytesMax: 32 * MiB, pendingTasksMax: 16_384 })
+  [128, 64],
+  [512, 352],
+  [1_024, 864],
+])('the shares of a host with %i MiB add up to %i MiB', (memoryMb, budgetMb) => {
+  expect(SHARES.reduce((sum, share) => sum + memoryShareOf(share, memoryMb), 0) / MiB).toBeCloseTo(budgetMb)
+})
+
+it('a self-managed host in a container has the limits of a deployed host of that size', () => {
+  const deployed = hostLimits(512)
+  const spy = vi.spyOn(process, 'constrainedMemory').mockReturnValue(512 * MiB)
+  onTestFinished(() => spy.mockRestore())
+  expect(hostLimits()).toEqual(deployed)
+})
+
+it('a host with twice the budget holds twice as much', () => {
+  const [small, large] = [hostLimits(512), hostLimits(864)]
+  for (const name of ['activationBytesMax', 'jobBytesMax', 'hostBytesMax', 'largeArgumentBytesMax'] as const)
+    expect(large[name] / small[name]).toBeCloseTo(2)
 })
 
 it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {

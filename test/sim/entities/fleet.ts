@@ -9,7 +9,13 @@ import { scheduleOverload } from './overload.js'
 import type { World } from './world.js'
 
 /** Small values of these limits can block a watcher or a handler forever, so they are lifted when the faults end. */
-const LIFTED_AFTER_FAULTS: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
+const LIFTED_AFTER_FAULTS: readonly AppLimitName[] = [
+  'rowBytesMax',
+  'watchersMax',
+  'entityFeedsMax',
+  'hostBytesMax',
+  'watchedViewBytesMax',
+]
 const USUAL_LINES = [
   /^debug/,
   /^warn: .*(can't reach the store|sent no heartbeat for|the clock of this machine|no host runs version 2|are waiting)/,

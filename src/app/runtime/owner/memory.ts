@@ -1,7 +1,8 @@
 /**
  * Decides which entities stay in a host's memory, and in which form.
  *
- * An entity is *dormant* if its type knows that it will not be needed soon.
+ * An entity is *dormant* if its type knows that it will not be needed soon. It is *pinned* while it cannot be evicted,
+ * because it is busy or watched.
  */
 
 import { expectOptions } from '../../../common/base/arguments.js'
@@ -23,6 +24,9 @@ const USES_MAX = 4
  * A sweep packs idle states to free budget for others. Packing takes time, so it frees only this share of the budget.
  */
 const PACK_PER_SWEEP_RATIO = 1 / 16
+
+/** One entity counts for at most this share of `pinnedBytesMax`, so that one large fan-out gets nobody refused. */
+const PINNED_SHARE_MAX = 1 / 4
 
 /** Validates an app's `memory` option, and returns the limits with it applied. */
 export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}): AppLimits {
@@ -46,7 +50,15 @@ export class MemoryManager {
   /** The number of entities in memory. It is exact after a sweep, and an estimate until the next one. */
   activations = 0
   readonly feeds: FeedBudget
-  #bytes = 0
+  /** The `memoryBytes` of all entities, with the same precision as `activations`. */
+  bytes = 0
+  /** Whether the busy entities exceeded `pinnedBytesMax` when they were last counted. */
+  isFullOfWork = false
+  /** The same for the watched entities. */
+  isFullOfWatchers = false
+  /** The alarms of all shards, as of the start of the last sweep or eviction, less those dropped since. */
+  #alarms = 0
+  readonly #waitingForRoom: (() => void)[] = []
   #isEvicting = false
   #unpackedBytes = 0
   /** Whether the budget for unpacked states was exceeded since the last sweep. */
@@ -61,15 +73,34 @@ export class MemoryManager {
     this.#shards = shards
   }
 
-  /** Accounts for added entities and bytes, and schedules an eviction if a limit is exceeded. */
-  grow(activations: number, bytes: number): void {
-    const { clock, limits } = this.#ports
-    this.activations += activations
-    this.#bytes += bytes
-    if (this.#isEvicting) return
-    this.#isEvicting =
-      limits.exceeds('activationsMax', this.activations) || limits.exceeds('activationBytesMax', this.#bytes)
-    if (this.#isEvicting) clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
+  /** Counts a new entity. */
+  add(activation: Activation): void {
+    this.activations++
+    this.charge(activation)
+  }
+
+  /** Counts the present size of an entity, and schedules an eviction if a limit is exceeded. */
+  charge(activation: Activation): void {
+    const { memoryBytes } = activation
+    this.bytes += memoryBytes - activation.chargedBytes
+    activation.chargedBytes = memoryBytes
+    this.#maybeEvictSoon()
+  }
+
+  /** Removes an idle entity from memory. */
+  evict(activation: Activation): void {
+    const { shard, key } = activation
+    shard.evict(activation)
+    this.activations--
+    this.bytes -= activation.chargedBytes
+    const hasDroppedAlarm = this.#ports.limits.exceeds('alarmsMax', this.#alarms) && shard.maybeDropAlarm(key.id)
+    if (hasDroppedAlarm) this.#alarms--
+  }
+
+  /** Calls `action` once the host is not full of busy entities. */
+  whenRoom(action: () => void): void {
+    if (this.isFullOfWork) this.#waitingForRoom.push(action)
+    else action()
   }
 
   /**
@@ -91,7 +122,8 @@ export class MemoryManager {
     this.#unpackedBytes = 0
     this.activations = 0
     this.feeds.reset()
-    this.#bytes = 0
+    this.bytes = 0
+    this.#countAlarms()
     for (const shard of this.#shards) {
       shard.driver?.sweep?.(nowMs)
       let isWatched = false
@@ -105,14 +137,18 @@ export class MemoryManager {
         if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
         else activation.machine?.pack()
         isWatched ||= activation.isWatched
-        const { machine, usedMs } = activation
-        const isDormant = usedMs < nowMs && machine !== null && shard.driver?.isDormant?.(machine)
-        if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - usedMs))) shard.evict(activation)
-        else this.grow(1, activation.bytes)
+        const { usedMs } = activation
+        const isUnneeded = usedMs < nowMs && isDormant(activation)
+        activation.chargedBytes = activation.memoryBytes
+        this.activations++
+        this.bytes += activation.chargedBytes
+        if (activation.isIdle && (isUnneeded || limits.exceeds('idleMs', nowMs - usedMs))) this.evict(activation)
       }
       // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
       if (isWatched) shard.confirmOwnership(() => {})
     }
+    if (this.bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax) this.isFullOfWatchers = false
+    this.#maybeEvictSoon()
   }
 
   #keepOrPack(): void {
@@ -127,22 +163,61 @@ export class MemoryManager {
     this.#justUnpacked = new Set()
   }
 
+  #maybeEvictSoon(): void {
+    if (this.#isEvicting) return
+    const { clock, limits } = this.#ports
+    this.#isEvicting =
+      limits.exceeds('activationsMax', this.activations) || limits.exceeds('activationBytesMax', this.bytes)
+    if (this.#isEvicting) clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
+  }
+
   #evictOldest(): void {
     const { limits } = this.#ports
     const all: Activation[] = [...this.#shards].flatMap((shard) => [...shard.activations.values()])
     this.#isEvicting = false
     this.activations = all.length
-    this.#bytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
-    // Recently used entities have a `usedMs` of Infinity. The difference of two is NaN, which `|| 0` turns into a tie.
-    for (const activation of all.filter(({ isIdle }) => isIdle).sort((a, b) => a.usedMs - b.usedMs || 0)) {
-      if (
+    this.bytes = all.reduce((sum, { chargedBytes }) => sum + chargedBytes, 0)
+    this.#countAlarms()
+    for (const activation of inEvictionOrder(all.filter(({ isIdle }) => isIdle))) {
+      const hasRoom =
         this.activations <= EVICTION_TARGET_RATIO * limits.activationsMax &&
-        this.#bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax
-      )
-        return
-      activation.shard.evict(activation)
-      this.activations--
-      this.#bytes -= activation.bytes
+        this.bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax
+      if (hasRoom) break
+      this.evict(activation)
     }
+    this.#countPinned(all.filter(({ isIdle }) => !isIdle))
   }
+
+  /**
+   * Decides whether the host is full. That is so only while eviction cannot keep it within its limit, so the two kinds
+   * of pinned entities may use each other's room.
+   */
+  #countPinned(pinned: readonly Activation[]): void {
+    const { clock, limits } = this.#ports
+    const isOverLimit = this.bytes > EVICTION_TARGET_RATIO * limits.activationBytesMax
+    const bytes = { busy: 0, watched: 0 }
+    for (const { isWatched, chargedBytes } of isOverLimit ? pinned : [])
+      bytes[isWatched ? 'watched' : 'busy'] += Math.min(chargedBytes, PINNED_SHARE_MAX * limits.pinnedBytesMax)
+    this.isFullOfWatchers = limits.exceeds('pinnedBytesMax', bytes.watched)
+    this.isFullOfWork = limits.exceeds('pinnedBytesMax', bytes.busy)
+    if (this.isFullOfWork) {
+      this.#isEvicting = true
+      clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
+    } else for (const action of this.#waitingForRoom.splice(0)) action()
+  }
+
+  #countAlarms(): void {
+    this.#alarms = [...this.#shards].reduce((sum, { alarms }) => sum + alarms, 0)
+  }
+}
+
+function isDormant({ machine, shard }: Activation): boolean {
+  return machine !== null && shard.driver?.isDormant?.(machine) === true
+}
+
+/** Dormant entities go first, so that a stream of runs that only wait displaces no entity that visitors use. */
+function inEvictionOrder(idle: readonly Activation[]): Activation[] {
+  // Recently used entities have a `usedMs` of Infinity. The difference of two is NaN, which `|| 0` turns into a tie.
+  const byUse = idle.toSorted((a, b) => a.usedMs - b.usedMs || 0)
+  return [...byUse.filter(isDormant), ...byUse.filter((activation) => !isDormant(activation))]
 }

@@ -49,11 +49,7 @@ export interface HostServices {
   readonly pollBudget: PollBudget
   /** Every read of an index awaits this first, so that it does not get the entries from before a migration. */
   readonly refreshWaits: { wait(type: string): Promise<void> }
-  readonly memory: {
-    readonly feeds: FeedBudget
-    /** Accounts for more entities or state bytes in memory. Above the limits, idle entities are evicted. */
-    grow(activations: number, bytes: number): void
-  }
+  readonly memory: { readonly feeds: FeedBudget }
 }
 
 /** One claim of a shard by this host. A later claim of the same shard is a new object. */

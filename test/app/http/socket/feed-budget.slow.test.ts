@@ -26,7 +26,7 @@ const Page = entity(
   },
 )
 const LARGE = 'x'.repeat(30_000)
-const ROOM_FOR_24 = { hostBytesMax: 24 * LARGE.length }
+const ROOM_FOR_24 = { watchedViewBytesMax: 24 * LARGE.length }
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
 
 type View = [name: string, ...args: unknown[]]

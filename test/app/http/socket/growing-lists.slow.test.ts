@@ -380,7 +380,7 @@ describe('a watched list', () => {
 })
 
 describe('the lists of many pages', () => {
-  const limits = { hostBytesMax: 1024 * 1024 }
+  const limits = { watchedViewBytesMax: 1024 * 1024 }
 
   /** Opens pages with five lists each, and returns the errors of those that are refused. */
   async function openPages(site: Site, count: number): Promise<Set<string>> {

@@ -47,7 +47,7 @@ function enter(world: SocketWorld, caller: string, view: 'mine' | 'seat') {
 it.each([
   { view: 'mine', limits: { entityFeedsMax: 2 } },
   { view: 'seat', limits: { entityFeedsMax: 2 } },
-  { view: 'mine', limits: { hostBytesMax: 12 * TEXT.length } },
+  { view: 'mine', limits: { watchedViewBytesMax: 12 * TEXT.length } },
 ] as const)('a watch of $view that exceeds $limits never makes its caller present', ({ view, limits }) =>
   withHall(limits, async (world) => {
     world.address = '192.0.2.1'

@@ -107,7 +107,7 @@ describe('a durable view', () => {
 
   it("with arguments counts toward the host's memory, and cannot lock out one without", () => {
     const Chat = chatWith()
-    return scenario({ modules: [Chat], limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
+    return scenario({ modules: [Chat], limits: { watchedViewBytesMax: 10_000 } }, async ({ app, cluster }) => {
       const watch = (...args: number[]) => errorOf(take(1, app.entity('chat', '10').watch(['padded', ...args])))
       await Promise.all([watch(1), watch(2)])
       await cluster.clock.sleep(2_500)

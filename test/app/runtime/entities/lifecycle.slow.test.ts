@@ -324,7 +324,7 @@ describe('timers with keys', () => {
 it.each([
   [{}, 30, 30],
   [{ maxEntities: 10 }, 1, 10],
-  [{ maxBytes: 5_000 }, 1, 5],
+  [{ maxBytes: 20_000 }, 1, 5],
 ] as const)('a host with the memory options %j keeps %i to %i entities', (memory, min, max) =>
   scenario({ hosts: 0 }, async ({ cluster }) => {
     const host = await cluster.host({ name: 'test', entities: [List], memory })

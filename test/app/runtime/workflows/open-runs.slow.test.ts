@@ -50,6 +50,15 @@ function withRuns(count: number, code: object, body: (scenario: Scenario) => Pro
 }
 
 describe('a run that new code cannot replay', () => {
+  it('is found and healed by a check that reads the open runs in many pages', () => {
+    const body = async (scenario: Scenario) => {
+      await startRuns(scenario, 40)
+      expect(await deploy(scenario, renamed)).toMatchObject({ running: 36, diverged: 4 })
+      expect(await deploy(scenario, original)).toMatchObject({ running: 40, diverged: 0 })
+    }
+    return withHost([original], body, { ...PRODUCTION, limits: { replayPageRuns: 1 } })
+  })
+
   it('is counted, listed and stuck with the difference, and a rollback heals it', () =>
     withRuns(20, original, async (scenario) => {
       const { app } = scenario

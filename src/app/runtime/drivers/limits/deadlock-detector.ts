@@ -47,7 +47,8 @@ export class DeadlockDetector {
   onChange({ key }: Activation, run: RunState): void {
     if (!hasNestedWait(run)) return void this.#watches.delete(key.id)
     if (this.#watches.has(key.id)) return
-    const { clock } = this.#shard.host.ports
+    const { clock, limits } = this.#shard.host.ports
+    if (limits.exceeds('deadlockWatchesMax', this.#watches.size + 1)) this.#dropOldestWatch()
     this.#watches.set(key.id, { dueMs: clock.monotonicMs() + DELAY_MS.min, delayMs: DELAY_MS.min, sightings: 0 })
     this.#stopTimer ??= every(clock, DELAY_MS.min, () => void this.#pass().catch(this.#shard.end))
   }
@@ -56,6 +57,13 @@ export class DeadlockDetector {
     this.#stopTimer?.()
     this.#stopTimer = null
     this.#watches.clear()
+  }
+
+  /** A cycle is closed by its latest wait, whose check finds it. So the oldest watch is the least likely to be needed. */
+  #dropOldestWatch(): void {
+    const watches = [...this.#watches]
+    const [id] = watches.find(([, { sightings }]) => sightings === 0) ?? watches[0]!
+    this.#watches.delete(id)
   }
 
   async #checkDueRuns(): Promise<void> {

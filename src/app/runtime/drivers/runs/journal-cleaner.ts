@@ -25,6 +25,9 @@ import { trimOutput } from './output-store.js'
  */
 const LOG_KEPT_MS = 600_000
 
+/** Beyond this many runs, the old rounds of a run are left to its next round, or to its retention. */
+const PENDING_RUNS_MAX = 1_000
+
 interface NewRound extends JournalId {
   readonly hasOutput: boolean
 }
@@ -49,6 +52,7 @@ export class JournalCleaner {
 
   /** Called when a run continues as new. Also called, with round 0, when a run replaces an earlier one with its id. */
   onNewRound(journal: NewRound): void {
+    if (this.#pending.size >= PENDING_RUNS_MAX && !this.isPending(journal.run.id)) return
     const wasIdle = this.#pending.size === 0
     this.#pending.set(journal.run.id, journal)
     if (wasIdle) this.#cleanAll().catch(this.#shard.end)

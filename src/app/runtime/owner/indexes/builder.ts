@@ -140,8 +140,7 @@ export class IndexBuilder {
     const shard = this.#shard
     const isUnused = activation.usedMs === NEVER_USED && activation.isIdle
     if (!isUnused || shard.activations.get(activation.key.id) !== activation) return false
-    shard.evict(activation)
-    shard.host.memory.grow(-1, -activation.bytes)
+    shard.host.memory.evict(activation)
     return true
   }
 

@@ -29,11 +29,6 @@ import { ByteBudget } from './byte-budget.js'
 import { encodedArray, type PendingValue, pendingValue, ValueStorage } from './storage.js'
 import { ValueCache } from './value-cache.js'
 
-const MiB = 1024 * 1024
-/** The encoded size of the large arguments of all tasks that run on a host at once. */
-const ARGUMENTS_BYTES_MAX = 256 * MiB
-const FUNCTION_LOADS_BYTES_MAX = 64 * MiB
-const CACHE_BYTES_MAX = 256 * MiB
 /** A worker tries to store a result for as long as it would try to report it. */
 const STORE_MS_MAX = 600_000
 /**
@@ -100,15 +95,17 @@ export function toRunValue(
 export class RunValues {
   readonly storage: ValueStorage
   readonly #ports: AppPorts
-  readonly #argumentsBudget = new ByteBudget(ARGUMENTS_BYTES_MAX)
+  readonly #argumentsBudget: ByteBudget
   /** Workflow functions have their own budget. Tasks hold theirs for as long as they run, and would starve them. */
-  readonly #functionsBudget = new ByteBudget(FUNCTION_LOADS_BYTES_MAX)
+  readonly #functionsBudget: ByteBudget
   readonly #cache: ValueCache
 
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
     this.storage = new ValueStorage(ports.db, app)
-    this.#cache = new ValueCache(ports.clock, CACHE_BYTES_MAX)
+    this.#argumentsBudget = new ByteBudget(ports.limits.largeArgumentBytesMax)
+    this.#functionsBudget = new ByteBudget(ports.limits.largeLoadBytesMax)
+    this.#cache = new ValueCache(ports.clock, ports.limits.sharedValueBytesMax)
   }
 
   /** Stores a result, and retries through outages for as long as it is wanted. */
