@@ -97,6 +97,7 @@ const tasks = {
         program: 'bench/app/deployed.js',
       },
       load: { about: 'visitors at a fixed rate during batches, surges and a crash', program: 'bench/app/load.js' },
+      backlog: { about: 'memory against waiting runs, through a crash and a deploy', program: 'bench/app/backlog.js' },
       flux: { about: "Flux's benchmark workflows, with and without faults", program: 'bench/app/flux.js' },
     },
   },

@@ -77,7 +77,7 @@ await runCommand(
     for (const name of names) {
       const scope = new Scope()
       outer.defer(name, () => scope.close())
-      const deployment = await deployApp({ isScaled: scaled }, scope)
+      const deployment = await deployApp({ module: 'load', isScaled: scaled }, scope)
       const visitors = new Visitors(deployment.url, name === 'sockets' ? 'sockets' : 'http')
       scope.defer('the visitors', () => visitors.close())
       await visitors.measureCapacity(warmUp)

@@ -1,7 +1,8 @@
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
@@ -18,16 +19,25 @@ export interface Deployment {
   /** A caller in this process. */
   readonly app: App
   readonly url: string
+  /** Deploys another module of bench/lib/apps as a new release. */
+  deploy(module: string): Promise<void>
+  readLogs(): Promise<string>
   hostPids(): number[]
   /** Notes the hosts that run from now on. */
   watchHosts(): { countEnded(): number }
 }
 
+interface DeployOptions {
+  /** The name of a module in bench/lib/apps. */
+  readonly module: string
+  readonly isScaled: boolean
+}
+
 /**
- * Deploys bench/lib/apps/load.ts. This process and the one node run on core 0. The runner and a single host share core
+ * Deploys an app. This process and the one node run on core 0. The runner and a single host share core
  * 1, and with the default scaling they get all cores but 0.
  */
-export async function deployApp({ isScaled }: { isScaled: boolean }, scope: Scope): Promise<Deployment> {
+export async function deployApp({ module, isScaled }: DeployOptions, scope: Scope): Promise<Deployment> {
   const name = isScaled ? 'scaled' : 'single'
   pin(process.pid, '0')
   const onCreated = (created: ProcessCluster) => scope.defer('a cluster', () => created.stop())
@@ -36,8 +46,13 @@ export async function deployApp({ isScaled }: { isScaled: boolean }, scope: Scop
   const [port] = await freePorts(1)
   const runner = await startProgram(cli('runner', '--spares', '0', '--http', `${name}=${port}`), scope)
   pin(runner.pid, isScaled ? `1-${CORES - 1}` : '1')
-  const file = fileURLToPath(new URL('../apps/load.js', import.meta.url))
-  execFileSync(process.execPath, cli('deploy', file, '--app', name, '--min-healthy-time', '0s'), { stdio: 'pipe' })
+  const runCli = (...args: string[]) => promisify(execFile)(process.execPath, cli(...args), { maxBuffer: Infinity })
+  const deploy = async (release: string) => {
+    const file = fileURLToPath(new URL(`../apps/${release}.js`, import.meta.url))
+    await runCli('deploy', file, '--app', name, '--min-healthy-time', '0s')
+  }
+  const readLogs = async () => (await runCli('logs', name, '--since', '24h')).stdout
+  await deploy(module)
   const db = await connect({ endpoints })
   scope.defer('a client', () => db.close())
   const app = await createApp(db, { name, timeout: '1m' })
@@ -51,7 +66,7 @@ export async function deployApp({ isScaled }: { isScaled: boolean }, scope: Scop
     scope.defer('the watch of hosts', () => clearInterval(timer))
     return { countEnded: () => [...seen].filter((pid) => !existsSync(`/proc/${pid}`)).length }
   }
-  return { app, url: `http://127.0.0.1:${port}`, hostPids, watchHosts }
+  return { app, url: `http://127.0.0.1:${port}`, deploy, readLogs, hostPids, watchHosts }
 }
 
 /** The children that the process starts later inherit its cores. */

@@ -1,0 +1,6 @@
+import { fn } from '../../../src/app/index.js'
+
+export { Account, default, permit, providerLimit, queued, sleeping, slow } from './backlog.js'
+
+/** Makes this a new release. */
+export const added = fn('added', () => null)
