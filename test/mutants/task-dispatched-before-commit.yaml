@@ -7,8 +7,8 @@ edits:
   - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
       this.#afterConfirmation(() => {
-              for (const attempt of tasks) this.#dispatcher.queueOf(attempt).push(attempt)
+              for (const attempt of fresh) this.#dispatcher.queueOf(attempt).push(attempt)
             })
     replacement: |-
       this.#confirmedAtMs = this.#nowMs()
-            for (const attempt of tasks) this.#dispatcher.queueOf(attempt).push(attempt)
+            for (const attempt of fresh) this.#dispatcher.queueOf(attempt).push(attempt)
