@@ -1,7 +1,7 @@
 /**
  * A run starts its children with the workflow versions that it started with (decision 0063). An earlier release can be
- * started for a task, but not for a workflow, because its host would have to own the workflow's shards. So a release must
- * itself export the versions that open runs still need.
+ * started for a task or a function, but not for a graph, and only once a child has been refused. So a release must itself
+ * export the versions that open runs still need.
  */
 import { RejectedError } from '../../app/model/entity/calls/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
@@ -35,7 +35,7 @@ export async function strandedRunsProblem(
   const gone = (active?.workflows ?? []).filter(isGone)
   if (gone.length === 0) return null
   const describe = (ids: readonly string[], who: string) =>
-    `it does not export ${ids.join(', ')}, which ${who} may still start as a child or below one; export both versions, or pass --drop ${ids.join()} and let such runs continue with \`holdfast workflow retry\``
+    `it does not export ${ids.join(', ')}, which ${who} may still start as a child or below one; export both versions, or pass --drop ${ids.join()} and retry or cancel the runs that get stuck`
   const runs = await listOpenRuns(store)
   if (runs.length > RUNS_CHECKED_MAX) return describe(gone, `one of over ${RUNS_CHECKED_MAX} open runs`)
   while (runs.length > 0) {

@@ -79,13 +79,18 @@ export function startRun(
     started,
     priority,
     labels,
+    version,
     input = occurrence,
   } = requireSchedule(ctx.state, occurrence.schedule)
   // The id contains the time, so each occurrence has its own. Its prefix is reserved, so no caller can take the id
   // first.
   const time = new Date(occurrence.scheduledAt).toISOString().replace('.000', '')
   const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
-  const options = { ...(priority && { priority }), ...(labels && { labels }) }
+  const options = {
+    ...(priority && { priority }),
+    ...(labels && { labels }),
+    ...(version && { pins: { workflow: version } }),
+  }
   ctx.emit('started', { name, run, isTriggered })
   const start = childCommands.startChild({ input, fairnessKey: '', depth: 1, tag: null, options })
   HandlerContext.senderOf(ctx).send({ type: workflow, to: run.id, ...start })

@@ -66,7 +66,7 @@ export function schedule(
     throw invalidArgument('catchUp', catchUp, "'latest', 'all' or 'none'")
   if ((workflow as EntityDefinition | null)?.category !== 'workflow')
     throw invalidArgument(`the workflow of ${name}`, workflow, 'the result of workflow(), graph() or fn()')
-  const { type, runSchemas } = workflowOf(workflow)
+  const { type, runSchemas, workflowVersion } = workflowOf(workflow)
   if (input !== undefined) {
     if (encodeChecked('the input', input, appLimits).length > INPUT_BYTES_MAX)
       throw invalidArgument('input', input, `at most ${INPUT_BYTES_MAX} bytes; pass the key of a larger value`)
@@ -81,7 +81,7 @@ export function schedule(
     catchUp,
     ...(priority && { priority }),
     ...(labels && { labels: { ...labels } }),
-    ...(input !== undefined && { input: cloneValue(input) }),
+    ...(input !== undefined && { input: cloneValue(input), version: workflowVersion }),
   }
   // The brand marks the object as a schedule, for `schedulesIn`. It is not enumerable, so that a copy is plain data and
   // can be stored.

@@ -52,6 +52,7 @@ export const reducers = {
   defined({ schedules }: SchedulerState, definition: Schedule) {
     const {
       input: _input,
+      version: _version,
       priority: _priority,
       labels: _labels,
       ...kept

@@ -51,6 +51,8 @@ export interface Schedule
   readonly workflow: string
   /** The input of every run. Without it, each run gets its {@link Occurrence}. */
   readonly input?: unknown
+  /** The version of the workflow that `input` was made for, and that its runs use. Without it, they use the newest. */
+  readonly version?: number
 }
 
 /** A run that a schedule has started. */

@@ -14,7 +14,7 @@ const subscription = workflow('subscription', schemas, async (ctx, order) => {
   return [order, await ctx.waitForSignal('end')]
 })
 const echo = fn('echo', { input: Order }, (_, order) => order)
-const relay = graph('relay', { input: Order }, (w, order) => w.run(echo, order))
+const relay = graph('relay', { input: Order }, (w, order) => w.child(echo, { seats: String(order.seats) }))
 const parent = workflow('parent', (ctx) => ctx.child(echo, SENT))
 const exposure = expose(subscription, {
   operations: ['start', 'result'],

@@ -66,7 +66,11 @@ export interface CompensationBuilder<T, Item = unknown> {
   /** Runs a task if the step has started, even if it failed. The task gets `inputs`, and then the {@link StepOutcome}. */
   run<Inputs extends readonly unknown[]>(
     task: NoInfer<
-      Task<[...{ [At in keyof Inputs]: Inputs[At] extends Ref<infer Value> ? Value : Inputs[At] }, StepOutcome<T>]>
+      Task<
+        [...{ [At in keyof Inputs]: Inputs[At] extends Ref<infer Value> ? Value : Inputs[At] }, StepOutcome<T>],
+        unknown,
+        never
+      >
     >,
     ...inputs: Inputs
   ): void
@@ -96,9 +100,10 @@ export interface StepBuilder<Signals = AnySignals> {
   /**
    * Adds a task to the graph. It starts once all its inputs have values, and is skipped if a required input is skipped.
    * The step is named after the task; further uses of the same task are named `name#2`, `name#3` and so on.
+   * An `fn` with an `input` schema is refused. Start it with `child`, which parses its input.
    */
   run<Args extends readonly unknown[], Result>(
-    task: Task<Args, Result>,
+    task: Task<Args, Result> & { readonly parsedTypes?: { readonly hasInputSchema: false } },
     ...inputs: NoInfer<TaskInputs<Args>>
   ): Ref<Result>
   /**

@@ -113,9 +113,15 @@ export interface TaskOptions {
 }
 
 /** A task definition, as returned by {@link task}. */
-export interface Task<Args extends readonly unknown[] = never, Result = unknown> extends AnyTask {
+export interface Task<
+  Args extends readonly unknown[] = never,
+  Result = unknown,
+  HandlerArgs extends readonly unknown[] = Args,
+> extends AnyTask {
+  /** Carries the type of what a step passes, which a schema may parse into `HandlerArgs`. It does not exist at run time. */
+  readonly '~args'?: (...args: Args) => void
   /** The task's function, which unit tests can call directly. */
-  readonly handler: (context: TaskContext, ...args: Args) => Result | PromiseLike<Result>
+  readonly handler: (context: TaskContext, ...args: HandlerArgs) => Result | PromiseLike<Result>
   /**
    * Returns this task with further limits, for one step. They replace the task's own limits of the same name.
    *
@@ -125,5 +131,5 @@ export interface Task<Args extends readonly unknown[] = never, Result = unknown>
    * w.run(price.withLimit(perItem.key('apple')), 'apple')
    * ```
    */
-  withLimit(limit: Limits): Task<Args, Result>
+  withLimit(limit: Limits): Task<Args, Result, HandlerArgs>
 }

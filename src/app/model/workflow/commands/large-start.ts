@@ -13,7 +13,10 @@ export type PreparedStart = { readonly input: unknown; readonly built: BuiltGrap
  */
 export class LargeStarts {
   /** Builds the graph from the loaded input, as the command would. `child` is given for a child run. */
-  readonly build: (input: unknown, child?: ChildOptions) => BuiltGraph
+  readonly build: (
+    input: unknown,
+    start: { version: number | undefined; child: ChildOptions | undefined },
+  ) => BuiltGraph
   #prepared: PreparedStart | null = null
 
   constructor(build: LargeStarts['build']) {

@@ -4,7 +4,7 @@ import { expectArgument, expectOptionNames } from '../../../../common/base/argum
 import type { Handler } from '../../entity/definition.js'
 import type { GraphBuilder } from '../api/builder-types.js'
 import type { AcceptedInput, Returned, Sent, WithParsedTypes } from '../api/sent-types.js'
-import { optionsAndFunction, TASK_OPTION_TYPES, task } from '../api/task.js'
+import { optionsAndFunction, TASK_OPTION_TYPES, task, withSchemas } from '../api/task.js'
 import type { Task, TaskContext, TaskOptions } from '../api/task-types.js'
 import type { GraphOptions, Workflow } from '../api/types.js'
 import { buildGraph } from '../graphs/builder.js'
@@ -19,9 +19,12 @@ const OPTION_NAMES = [...new Set([...Object.keys(TASK_OPTION_TYPES), ...GRAPH_OP
  */
 export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
 
-/** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
+/**
+ * A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can, except that
+ * a graph runs one with an `input` schema only as a child. Its handler gets an `Input`, and callers send a `RunInput`.
+ */
 export interface Fn<Input = never, Result = unknown, RunInput = Input>
-  extends Task<[Input], Result>,
+  extends Task<[RunInput], Result, [Input]>,
     Workflow<RunInput, Result> {}
 
 /**
@@ -71,5 +74,5 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const graphFrom = (settings: RunSettings, input: unknown) => buildGraph(build, settings, input)
   const runs = defineWorkflow(name, { ...defaults, ...workflowOptions }, graphFrom, { takesInput: handler.length > 1 })
   // One object is both the workflow and the task, so it can be passed wherever either is expected.
-  return { ...runs, ...step }
+  return { ...runs, ...withSchemas(step, runs.runSchemas) }
 }

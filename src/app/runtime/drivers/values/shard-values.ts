@@ -53,7 +53,7 @@ export class ShardValues {
     const { largeStarts } = workflowOf(this.#shard.definition)
     const start = calls.find((call) => isLargeStart(call) && (run === undefined || mayReplace(run, call)))
     if (start === undefined || largeStarts.isPrepared) return false
-    prepareStart(this.#values, activation, start)
+    prepareStart(this.#values, activation, { call: start, current: run })
       .then(
         (prepared) => largeStarts.provide(prepared, resume),
         (error: unknown) => respond(retryableFailure(error)),
