@@ -157,7 +157,8 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   /**
    * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
    * stuck children and their descendants. Returns the number of steps and children retried. Without `step`, a run that
-   * has failed starts over as with `restart()`, which counts as one.
+   * has failed starts over as with `restart()`, which counts as one. If it has an input, it then uses the version that it
+   * began with.
    *
    * @throws RejectedError `INVALID_STATE` if the named step is neither retrying nor stuck, or if the retry
    * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
