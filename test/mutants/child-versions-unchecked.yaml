@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/definitions/definition.ts
     text: |-
-      expectPinnedVersions(graph.nodes, pins, hosted.versions)
+      expectPinnedVersions(built.graph.nodes, pins, hosted.versions)
     replacement: |-
       expectPinnedVersions([], pins, hosted.versions)
