@@ -4,7 +4,7 @@ import { command, defineCommands } from '../../entity/calls/typed-commands.js'
 import type { StoredRunOptions } from '../api/start-options.js'
 import type { Graph } from '../graphs/graph.js'
 
-interface Start {
+export interface Start {
   /** The input, or a `LargeValue` that refers to it. */
   readonly input: unknown
   readonly options?: StoredRunOptions | undefined
