@@ -1,5 +1,5 @@
 import { messageOf } from '../../../src/app/model/entity/calls/outcome.js'
-import { tasksIn } from '../../../src/app/model/workflow/api/task.js'
+import { onlyTasks } from '../../../src/app/model/workflow/api/task.js'
 import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import { retryTransient } from '../../../src/app/runtime/base/timing.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
@@ -232,7 +232,7 @@ export class Child implements HostProcess {
       sleep: (ms) => this.#sleep(ms),
     })
     if (this.#hasExited) return
-    const modules = tasks?.map((task) => tasksIn(all).get(task)!) ?? all
+    const modules = tasks === null ? all : onlyTasks(all, tasks)
     let follower!: PlanFollower
     const opened = world.hosts.add('host', {
       name: app,
