@@ -220,7 +220,7 @@ await runCommand(
     if (!kinds.every((kind) => kind in KINDS))
       throw new UsageError(`--only: expected some of ${Object.keys(KINDS).join()}`)
     const deployment = await deployApp({ module: 'backlog', isScaled: false }, scope)
-    const visitors = new Visitors(deployment.url, 'http')
+    const visitors = new Visitors(deployment.url, 'call over http')
     scope.defer('the visitors', () => visitors.close())
     const drainMs = drainSeconds === 0 ? Number.POSITIVE_INFINITY : 1_000 * drainSeconds
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-backlog-'))

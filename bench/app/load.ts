@@ -3,11 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand, Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { Invoice, mapping, steps } from '../lib/apps/load.js'
 import { type Deployment, deployApp } from '../lib/overload/deployment.js'
-import { reconnectCrowd, type Visit, Visitors } from '../lib/overload/visitors.js'
+import { reconnectCrowd, type Visit, type VisitKind, Visitors } from '../lib/overload/visitors.js'
 import { printTable } from '../lib/report.js'
 
 const CAPACITY_SECONDS = 4
 const RECOVERY_MS = 2_000
+const DEPLOY_ROW_SECONDS = 2
 const HEADINGS = ['offered', 'goodput', 'calls', 'refused', 'failed', 'p50 ms', 'p99 ms', 'p99 ms, with refusals']
 
 interface Trial extends Deployment {
@@ -53,14 +54,26 @@ const CASES: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
   map: (trial) => measureBatch(trial, map, 0.3),
   sockets: measureSurges,
   http: measureSurges,
+  'awaited-sockets': measureSurges,
+  'awaited-http': measureSurges,
+  'awaited-route': measureSurges,
+  deploy: measureDeploy,
   crowd: measureCrowd,
+}
+
+/** The other cases call an entity over HTTP. */
+const VISITS: Readonly<Record<string, VisitKind>> = {
+  sockets: 'call over sockets',
+  'awaited-sockets': 'run over sockets',
+  'awaited-http': 'run over http',
+  'awaited-route': 'run over route',
 }
 
 await runCommand(
   {
     name: 'bench -- load',
     about:
-      'Measures what visitors get during batches, beyond the capacity, and after a crash. Needs Linux and two cores.',
+      'Measures what visitors get during batches and deploys, beyond the capacity, and after a crash. Needs Linux and two cores.',
     settings: {
       only: { value: Object.keys(CASES).join(), about: 'the cases to measure' },
       scaled: 'use the default scaling instead of one host',
@@ -78,7 +91,7 @@ await runCommand(
       const scope = new Scope()
       outer.defer(name, () => scope.close())
       const deployment = await deployApp({ module: 'load', isScaled: scaled }, scope)
-      const visitors = new Visitors(deployment.url, name === 'sockets' ? 'sockets' : 'http')
+      const visitors = new Visitors(deployment.url, VISITS[name] ?? 'call over http')
       scope.defer('the visitors', () => visitors.close())
       await visitors.measureCapacity(warmUp)
       const capacity = await visitors.measureCapacity(CAPACITY_SECONDS)
@@ -87,7 +100,7 @@ await runCommand(
       await CASES[name]!({ ...deployment, visitors, capacity, items, seconds })
       console.log(`hosts at the end: ${deployment.hostPids().length}`)
       await visitors.verify(deployment.app)
-      const lost = hosts.countEnded() - (name === 'crowd' ? 1 : 0)
+      const lost = hosts.countEnded() - (name === 'crowd' || name === 'deploy' ? 1 : 0)
       if (lost > 0) throw new Error(`${lost} hosts have ended under the load`)
       await scope.close()
     }
@@ -117,6 +130,20 @@ async function measureSurges({ visitors, capacity, seconds }: Trial): Promise<vo
   await Promise.all(recovery)
   rows.push(['', ...rowOf(3, await Promise.all(surge))], ['2 s later', ...rowOf(0.3, await Promise.all(after))])
   printTable(['', ...HEADINGS], rows)
+}
+
+/** Deploys under half the capacity, and prints a row for every few seconds from then on. */
+async function measureDeploy({ visitors, capacity, redeploy, seconds }: Trial): Promise<void> {
+  const load = 0.5
+  const visits = await Promise.all(
+    await visitors.offer(load * capacity, Promise.all([redeploy(), sleep(1_000 * seconds)])),
+  )
+  const visitsPerRow = Math.ceil(DEPLOY_ROW_SECONDS * load * capacity)
+  const rows = Array.from({ length: Math.ceil(visits.length / visitsPerRow) }, (_, row) => [
+    row * DEPLOY_ROW_SECONDS,
+    ...rowOf(load, visits.slice(row * visitsPerRow, (row + 1) * visitsPerRow)),
+  ])
+  printTable(['from second', ...HEADINGS], [...rows, ['all', ...rowOf(load, visits)]])
 }
 
 async function measureCrowd({ url, items, hostPids }: Trial): Promise<void> {

@@ -213,8 +213,10 @@ function updateCommand(context: Context): Command {
     .option('--idempotency-key <key>', 'makes the command safe to repeat: it then prints the same answer')
     .action(async (target: EntityName, name: string, text: string | undefined, options: ChangeOptions) => {
       const value = parseValue('the value', text)
-      const { idempotencyKey } = options
-      const answer = await withRun(context, target, options, (run) => run.update(name, value, { idempotencyKey }))
+      const { idempotencyKey, timeout } = options
+      const answer = await withRun(context, target, options, (run) =>
+        run.update(name, value, { idempotencyKey, timeout }),
+      )
       await writeJson(context.terminal, valueToJson(answer ?? null))
     })
 }
@@ -265,7 +267,7 @@ function showRun(
   return withAppOf(context, options, ['workflow', type], async (app, { db, appName }) => {
     const run = app.getRun(type, id)
     await change?.(run)
-    if (options.wait) return writeJson(terminal, valueToJson((await run.result()) ?? null))
+    if (options.wait) return writeJson(terminal, valueToJson((await run.result({ timeout: options.timeout })) ?? null))
     const description = await run.describe()
     if (options.json) return writeJson(terminal, valueToJson(description))
     await terminal.write(formatRun(description))

@@ -54,6 +54,11 @@ export const steps = workflow('steps', async (ctx) => {
   for (let step = 0; step < 3; step++) await ctx.step('empty', () => step)
 })
 
+/** What a visitor waits for. */
+export const checkout = workflow('checkout', async (ctx) => {
+  for (let step = 0; step < 3; step++) await ctx.step('work', work)
+})
+
 export const item = fn('item', (_, _index: number) => work())
 
 export const mapping = workflow('mapping', async (ctx, count: number) => {
@@ -62,8 +67,12 @@ export const mapping = workflow('mapping', async (ctx, count: number) => {
 
 export default defineApp({
   authenticate: (request) => request.headers.get('authorization'),
-  expose: [expose(Account, { commands: ['visit'], views: ['calls'], authorize: 'everybody' })],
+  expose: [
+    expose(Account, { commands: ['visit'], views: ['calls'], authorize: 'everybody' }),
+    expose(checkout, { operations: ['start', 'result'], authorize: () => true }),
+  ],
   async fetch(request, { app }) {
+    if (request.url.endsWith('/checkout')) return Response.json((await app.invoke(checkout)) ?? null)
     const ids = (await request.json()) as string[]
     while (ids.length > 0)
       await Promise.all(ids.splice(0, CONCURRENT_STARTS).map((id) => app.start(steps, undefined, { id })))

@@ -22,6 +22,8 @@ export interface Deployment {
   /** Deploys another module of bench/lib/apps as a new release. */
   deploy(module: string): Promise<void>
   readLogs(): Promise<string>
+  /** Deploys the same code again, which replaces the hosts. */
+  redeploy(): Promise<unknown>
   hostPids(): number[]
   /** Notes the hosts that run from now on. */
   watchHosts(): { countEnded(): number }
@@ -47,10 +49,11 @@ export async function deployApp({ module, isScaled }: DeployOptions, scope: Scop
   const runner = await startProgram(cli('runner', '--spares', '0', '--http', `${name}=${port}`), scope)
   pin(runner.pid, isScaled ? `1-${CORES - 1}` : '1')
   const runCli = (...args: string[]) => promisify(execFile)(process.execPath, cli(...args), { maxBuffer: Infinity })
+  const fileOf = (release: string) => fileURLToPath(new URL(`../apps/${release}.js`, import.meta.url))
   const deploy = async (release: string) => {
-    const file = fileURLToPath(new URL(`../apps/${release}.js`, import.meta.url))
-    await runCli('deploy', file, '--app', name, '--min-healthy-time', '0s')
+    await runCli('deploy', fileOf(release), '--app', name, '--min-healthy-time', '0s')
   }
+  const redeploy = () => runCli('deploy', fileOf(module), '--app', name)
   const readLogs = async () => (await runCli('logs', name, '--since', '24h')).stdout
   await deploy(module)
   const db = await connect({ endpoints })
@@ -66,7 +69,7 @@ export async function deployApp({ module, isScaled }: DeployOptions, scope: Scop
     scope.defer('the watch of hosts', () => clearInterval(timer))
     return { countEnded: () => [...seen].filter((pid) => !existsSync(`/proc/${pid}`)).length }
   }
-  return { app, url: `http://127.0.0.1:${port}`, deploy, readLogs, hostPids, watchHosts }
+  return { app, url: `http://127.0.0.1:${port}`, deploy, redeploy, readLogs, hostPids, watchHosts }
 }
 
 /** The children that the process starts later inherit its cores. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import type { App } from '../../../src/app/index.js'
 import { type ClientError, connect } from '../../../src/browser/index.js'
-import { Account, type default as config } from '../apps/load.js'
+import { Account, checkout, type default as config } from '../apps/load.js'
 
 const USERS = 400
 const TIMEOUT_MS = 5_000
@@ -11,7 +11,13 @@ const WAITING_CALLERS = 64
 
 /** `failed` is a timeout or any other error, after which the call may have run. */
 type Outcome = 'answered' | 'refused' | 'failed'
-export type Transport = 'http' | 'sockets'
+/** A visit calls an entity, or starts a run and waits for its result. Only a run can be awaited in the app's own route. */
+export type VisitKind = `call over ${'http' | 'sockets'}` | `run over ${'http' | 'sockets' | 'route'}`
+
+const RUN_PATHS: Partial<Record<VisitKind, string>> = {
+  'run over http': '/-/runs/checkout?wait=60s',
+  'run over route': '/checkout',
+}
 
 export interface Visit {
   readonly outcome: Outcome
@@ -22,16 +28,16 @@ export interface Visit {
 /** Calls the app as many users, and remembers what each call was told. */
 export class Visitors {
   readonly #url: string
-  readonly #transport: Transport
+  readonly #kind: VisitKind
   /** A call takes an idle connection, or opens one. They are closed before the server would do that. */
   readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: 10_000, timeout: 2_000 })
   readonly #pages
   /** By the number of the call. */
   readonly #outcomes: Outcome[] = []
 
-  constructor(url: string, transport: Transport) {
+  constructor(url: string, kind: VisitKind) {
     this.#url = url
-    this.#transport = transport
+    this.#kind = kind
     this.#pages = Array.from({ length: USERS }, (_, user) =>
       connect<typeof config>(url, { WebSocket, token: () => userOf(user), timeout: TIMEOUT_MS }),
     )
@@ -64,6 +70,7 @@ export class Visitors {
 
   /** Throws unless every answered call is stored once, no refused one is stored, and no other one is stored twice. */
   async verify(app: App): Promise<void> {
+    if (this.#kind.startsWith('run')) return this.#verifyRuns(app)
     const counts = new Map<number, number>()
     for (let user = 0; user < USERS; user++) {
       const calls = await app.entity(Account, userOf(user)).query('calls')
@@ -76,6 +83,16 @@ export class Visitors {
     }
   }
 
+  /** Throws unless every answered visit has a run, and no refused one has. */
+  async #verifyRuns(app: App): Promise<void> {
+    const counts = await app.listRuns({ workflow: checkout.type }).counts()
+    const runs = counts.running + counts.completed
+    const countOf = (wanted: Outcome) => this.#outcomes.filter((outcome) => outcome === wanted).length
+    const [answered, failed] = [countOf('answered'), countOf('failed')]
+    if (runs < answered || runs > answered + failed)
+      throw new Error(`${answered} visits were answered and ${failed} failed, but there are ${runs} runs`)
+  }
+
   close(): void {
     for (const page of this.#pages) page.close()
     this.#agent.destroy()
@@ -84,14 +101,21 @@ export class Visitors {
   async #visit(dueMs: number): Promise<Visit> {
     const call = this.#outcomes.length
     this.#outcomes.push('failed')
-    const outcome = await (this.#transport === 'http' ? this.#post(call) : this.#send(call))
+    const outcome = await (this.#kind.endsWith('sockets') ? this.#send(call, dueMs) : this.#post(call))
     this.#outcomes[call] = outcome
     return { outcome, latencyMs: performance.now() - dueMs }
   }
 
-  async #send(call: number): Promise<Outcome> {
+  async #send(call: number, dueMs: number): Promise<Outcome> {
+    const page = this.#pages[call % USERS]!
     try {
-      await this.#pages[call % USERS]!.entity('account', userOf(call)).visit(call)
+      if (this.#kind === 'call over sockets') await page.entity('account', userOf(call)).visit(call)
+      else {
+        const run = await page.start('checkout')
+        await run.result({
+          signal: AbortSignal.timeout(Math.max(0, Math.ceil(dueMs + TIMEOUT_MS - performance.now()))),
+        })
+      }
       return 'answered'
     } catch (error) {
       return (error as ClientError).code === 'OVERLOADED' ? 'refused' : 'failed'
@@ -101,7 +125,8 @@ export class Visitors {
   #post(call: number): Promise<Outcome> {
     const user = userOf(call)
     const headers = { 'content-type': 'application/json', authorization: user }
-    const outgoing = request(`${this.#url}/account/${user}/visit`, { agent: this.#agent, method: 'POST', headers })
+    const path = RUN_PATHS[this.#kind] ?? `/account/${user}/visit`
+    const outgoing = request(this.#url + path, { agent: this.#agent, method: 'POST', headers })
     const timer = setTimeout(() => outgoing.destroy(), TIMEOUT_MS)
     return new Promise<Outcome>((resolve) => {
       outgoing.on('error', () => resolve('failed'))
@@ -110,7 +135,7 @@ export class Visitors {
         if (response.statusCode === 200) resolve('answered')
         else resolve('retry-after' in response.headers ? 'refused' : 'failed')
       })
-      outgoing.end(`[${call}]`)
+      outgoing.end(this.#kind === 'call over http' ? `[${call}]` : '')
     }).finally(() => clearTimeout(timer))
   }
 }

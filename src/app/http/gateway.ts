@@ -8,7 +8,7 @@ import { Access } from './access.js'
 import type { Account } from './admission/account.js'
 import { GatewayConnections } from './admission/connections.js'
 import type { Exchange } from './exchange.js'
-import { serveFetch } from './fetch-route.js'
+import { logLateError, ownRouteRequest, serveFetch } from './fetch-route.js'
 import { nodeRequestLine } from './handler.js'
 import { callWithoutTimeout } from './hooks.js'
 import { KeepAliveConnections } from './keep-alive.js'
@@ -145,10 +145,12 @@ export class HttpGateway {
       for (const [name, value] of Object.entries(exchange.headers)) response.setHeader(name, value)
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
       const handler = fetch['~nodeHandler']
-      const handled = callWithoutTimeout(exchange.shared, 'the node:http handler', () => handler(request, response))
+      const visitorRequest = ownRouteRequest(exchange, () => response.writableEnded)
+      const handle = () => visitorRequest.run(() => handler(request, response))
+      const handled = callWithoutTimeout(exchange.shared, 'the node:http handler', handle)
       // A handler that never returns must not keep its request in the memory budget after the client has left.
       await Promise.race([handled, exchange.transport.closed])
-      void handled.catch(exchange.shared.logError)
+      void handled.catch((error) => logLateError(exchange, error))
     })
   }
 

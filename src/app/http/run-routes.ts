@@ -11,11 +11,12 @@ import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../model/entity/calls/outcome.js'
 import { parseLabels } from '../model/workflow/api/labels.js'
-import type { Run, RunSummary } from '../model/workflow/api/run-types.js'
+import type { RunSummary } from '../model/workflow/api/run-types.js'
 import type { RunStatus } from '../model/workflow/api/types.js'
 import type { WorkflowDefinition } from '../model/workflow/definitions/definition.js'
 import { RunOutcomeError } from '../model/workflow/errors/run-outcome-error.js'
 import { journalToJson } from '../model/workflow/rows/journal-file.js'
+import type { RunHandle } from '../runtime/caller/run.js'
 import { toErrorResponse } from './errors.js'
 import type { Exposure } from './expose.js'
 import { authorizedRun } from './operations.js'
@@ -27,6 +28,8 @@ import { operationsOf, RUN_PERMISSIONS, type RunOperation } from './rules.js'
 import { type ExposedWorkflow, prepareStart, publicRejection, queueUpdate, sendSignal } from './run-operations.js'
 
 const WAIT_MS_MAX = 60_000
+/** How long it may take to fetch the result of a run that has ended. */
+const FINISHED_RESULT_MS = 10_000
 const PAGE_RUNS = 100
 const STEP = { type: 'string' }
 const FORCE = { type: 'boolean' }
@@ -249,8 +252,15 @@ function publishedRoute({ type, runSchemas }: WorkflowDefinition, name: string):
 async function serveStart(context: RunContext, signalName?: string): Promise<void> {
   const { exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
-  const { id, start } = prepareStart(context, context, { id: context.id, body, signalName, key: keyOf(context) })
   const waitMs = waitMsOf(context)
+  const visitorRequest = waitMs > 0 ? exchange.visitorRequest : undefined
+  const { id, start } = prepareStart(context, context, {
+    id: context.id,
+    body,
+    signalName,
+    key: keyOf(context),
+    visitorRequest,
+  })
   if (waitMs > 0) {
     if (!context.operations.includes('result'))
       throw new HoldfastError('PERMISSION_DENIED', `the results of ${workflow.type} are not exposed; omit wait`)
@@ -275,10 +285,17 @@ async function serveResult(context: RunContext): Promise<void> {
   return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
 }
 
-async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: number): Promise<void> {
+async function sendResult(
+  { exchange, access }: RunContext,
+  run: RunHandle,
+  timeout = FINISHED_RESULT_MS,
+): Promise<void> {
   const { id } = run
+  const { visitorRequest } = exchange
   if (exchange.isDraining) exchange.interrupt()
-  const [outcome] = await Promise.allSettled([exchange.unlessInterrupted(run.result({ timeout }))])
+  const [outcome] = await Promise.allSettled([
+    exchange.unlessInterrupted(run.forClient({ visitorRequest }).result({ timeout })),
+  ])
   // The caller may have lost its access while it was waiting.
   await access.renew({ operation: 'result', id }, 'view')
   if (outcome.status === 'fulfilled') return exchange.sendJson(200, valueToJson(outcome.value ?? null))

@@ -117,12 +117,15 @@ function hostsForPages({ loads }: Situation): number {
 
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
 export class Autoscaler {
+  /** How many more hosts the app's load asks for, but would find no idle core. */
+  hostsWithoutCore = 0
   #target: number | null = null
   #scaledOutAt = Number.NEGATIVE_INFINITY
   #overloadSince: number | null = null
   #surplusSince: number | null = null
 
-  update(situation: Situation): number {
+  /** `hostsThatFit` is how many more hosts would find an idle core. Any further one would only slow the others down. */
+  update(situation: Situation, hostsThatFit = Number.POSITIVE_INFINITY): number {
     const { nowMs, plan, manifest, loads } = situation
     const { minHosts, maxHosts } = manifest.settings
     const clamp = (count: number) => Math.min(maxHosts, Math.max(1, minHosts, count))
@@ -134,14 +137,11 @@ export class Autoscaler {
     let target = clamp(this.#target ?? hosts.length)
     const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
-    const needed = clamp(
-      Math.max(
-        ...forTasks,
-        hostsForPages(situation),
-        pinned,
-        staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
-      ),
-    )
+    const forLoad = Math.max(...forTasks, staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target))
+    const forOtherReasons = Math.max(hostsForPages(situation), pinned)
+    const withCores = Math.max(target, hosts.length + hostsThatFit)
+    const needed = clamp(Math.max(Math.min(forLoad, withCores), forOtherReasons))
+    this.hostsWithoutCore = Math.max(0, clamp(forLoad) - needed)
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
     if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {
       // An app can have more hosts than its load needs, because of `hostsForFailover`.

@@ -14,6 +14,8 @@ const RECOVERY = { marginMs: 2_000, maxMs: 10_000 }
 /** A live runner of the app. */
 export interface RunnerView {
   readonly freeMb: number
+  /** Infinity if the runner cannot tell. */
+  readonly idleCores: number
   readonly isDraining: boolean
   /** It has missed a heartbeat. */
   readonly isLate: boolean
@@ -25,6 +27,17 @@ export interface RunnerView {
 }
 
 export type RunnerViews = ReadonlyMap<string, RunnerView>
+
+/** Returns how many more hosts would get a core of their own. Half a core will do. */
+export function hostsThatFit(runners: RunnerViews, memoryMb: number): number {
+  const hasCoresForAll = ({ idleCores, freeMb, isDraining }: RunnerView) =>
+    isDraining || Math.round(idleCores) >= Math.floor(freeMb / memoryMb) || freeMb < memoryMb
+  // If memory runs out before the cores do, the planner reports the rest as lacking memory.
+  if ([...runners.values()].every(hasCoresForAll)) return Number.POSITIVE_INFINITY
+  const fitOn = ({ idleCores, freeMb, isDraining }: RunnerView) =>
+    isDraining ? 0 : Math.max(0, Math.min(Math.round(idleCores), Math.floor(freeMb / memoryMb)))
+  return [...runners.values()].reduce((sum, runner) => sum + fitOn(runner), 0)
+}
 
 export function reportOn({ runner, id }: PlannedHost, runners: RunnerViews): ProcessReport | undefined {
   return runners.get(runner)?.processes.find((report) => report.id === id)
@@ -136,6 +149,7 @@ class Planner {
   readonly #situation: Situation
   readonly #runners: RunnerViews
   readonly #freeMb: Map<string, number>
+  readonly #idleCores: Map<string, number>
   readonly #reserved: string | undefined
 
   constructor(situation: Situation, runners: RunnerViews, reserved: string | undefined) {
@@ -144,6 +158,7 @@ class Planner {
     this.#situation = situation
     this.#runners = runners
     this.#freeMb = new Map([...runners].map(([name, { freeMb, isDraining }]) => [name, isDraining ? 0 : freeMb]))
+    this.#idleCores = new Map([...runners].map(([name, { idleCores }]) => [name, idleCores]))
   }
 
   /** Replaces outdated hosts one at a time, and stops each only when its replacement is ready and known to be healthy. */
@@ -199,8 +214,9 @@ class Planner {
   }
 
   /**
-   * Places a host on the runner with the fewest of the app's hosts, and then with the most free memory. A crashing release
-   * gets one attempt at a time, on each runner in turn, because a runner may lack its certificate or secrets key.
+   * Places a host on the runner with the fewest of the app's hosts, and then with the most free memory. Once the app would
+   * survive the loss of a runner, those with an idle core come first. A crashing release gets
+   * one attempt at a time, on each runner in turn, because a runner may lack its certificate or secrets key.
    */
   #maybeStart(wanted: Pick<PlannedHost, 'release' | 'memoryMb' | 'tasks'>): void {
     const { plan } = this
@@ -214,15 +230,21 @@ class Planner {
     const lastCrash = (name: string) => crash?.runners.indexOf(name) ?? -1
     const hostsOn = (name: string) =>
       plan.hosts.filter((host) => host.runner === name && isActive(host) && this.#isCurrent(host)).length
+    const isSpread = [...this.#runners.keys()].filter((name) => hostsOn(name) > 0).length > 1
+    const isBusy = (name: string) => Number(isSpread && Math.round(this.#idleCores.get(name)!) < 1)
     const [best] = [...this.#freeMb]
       .filter(([name, mb]) => mb >= wanted.memoryMb && (isFirst || name !== this.#reserved))
-      .sort(([a, aMb], [b, bMb]) => lastCrash(a) - lastCrash(b) || hostsOn(a) - hostsOn(b) || bMb - aMb)
+      .sort(
+        ([a, aMb], [b, bMb]) =>
+          lastCrash(a) - lastCrash(b) || isBusy(a) - isBusy(b) || hostsOn(a) - hostsOn(b) || bMb - aMb,
+      )
     if (best === undefined) {
       this.plan = { ...plan, unplaced: plan.unplaced + 1, starvedMb: isFirst ? wanted.memoryMb : plan.starvedMb }
       return
     }
     const [runner, freeMb] = best
     this.#freeMb.set(runner, freeMb - wanted.memoryMb)
+    this.#idleCores.set(runner, this.#idleCores.get(runner)! - 1)
     const id = nextHostId(plan)
     const { generation } = plan
     const host: PlannedHost = {

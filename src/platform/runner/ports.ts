@@ -87,4 +87,6 @@ export interface RunnerPorts {
   readonly logger: Logger
   readonly processes: Processes
   readonly probe: Probe
+  /** Returns how many of the cores that hosts may use have lately been idle, or undefined if that is unknown. */
+  idleCores?(): number | undefined
 }

@@ -71,6 +71,7 @@ class RunnerImpl implements Runner, ScalerServices {
         processes: supervisor.reports,
         isDraining: supervisor.isDraining,
         unreachable: this.#routes.prober.unreachable,
+        idleCores: ports.idleCores?.(),
       }),
       plannedRunners: () =>
         new Set([...this.plans().values()].flatMap(({ hosts }) => hosts.map(({ runner }) => runner))),
@@ -150,16 +151,18 @@ class RunnerImpl implements Runner, ScalerServices {
     const views = runners.map((runner) => {
       const { name, memoryMb, isDraining, joinedAt = 0, processes } = runner
       const unreachable = runners.filter((other) => cannotReach(runner, other)).map((other) => other.name)
-      const unreportedMb = starting
-        .filter(
-          (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),
-        )
-        .filter((host) => this.membership.alsoRuns(app, name, host.app))
+      const startingHere = starting.filter(
+        (host) => host.runner === name && this.membership.alsoRuns(app, name, host.app),
+      )
+      // The load of a starting host has not been measured yet.
+      const idleCores = (runner.idleCores ?? Number.POSITIVE_INFINITY) - startingHere.length
+      const unreportedMb = startingHere
+        .filter((host) => !processes.some((each) => each.app === host.app && each.id === host.id))
         .reduce((sum, host) => sum + host.memoryMb, 0)
       const freeMb = memoryMb - reservedMb(processes) - unreportedMb
       const own = processes.filter((each) => each.app === app)
       const isLate = this.membership.isLate(app, name)
-      return [name, { freeMb, isDraining, isLate, joinedAt, unreachable, processes: own }] as const
+      return [name, { freeMb, idleCores, isDraining, isLate, joinedAt, unreachable, processes: own }] as const
     })
     return new Map(views)
   }

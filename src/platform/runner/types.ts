@@ -16,7 +16,7 @@ export interface AppDemand {
   readonly app: string
   readonly isPaused: boolean
   readonly hosts: number
-  /** The number of further hosts for which no runner has memory. */
+  /** The number of further hosts for which no runner has memory, or an idle core. */
   readonly unplacedHosts: number
   /** The memory of all those hosts. Its sum, divided by the memory of one runner, is the number of runners needed. */
   readonly wantedMemoryMb: number

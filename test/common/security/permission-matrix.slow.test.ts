@@ -194,6 +194,8 @@ function hostRows(): Row[] {
     leases: [['make callers present', 'call', { server: 'a', sequence: 1, renewed: [], lapsed: [], released: [] }]],
     state: [['the state', 'inspect', { revision: null }]],
     result: [['the result of a run', 'view', { type: 'waiting', offset: 0 }]],
+    endWait: [['end a wait', 'view', { type: 'waiting', pollId: 'p' }]],
+    awaited: [['mark a run as awaited', 'host', { awaitedBy: { id: 'w', client: 'c', remainingMs: 1 } }]],
     answer: [['the answer to an update', 'call', { type: 'waiting', update: 'u' }]],
     published: [['a published value', 'view', { type: 'waiting', name: 'n', after: null }]],
     output: [['the output of a run', 'view', { type: 'waiting', startedAt: null, after: [0, 0], isFirst: true }]],

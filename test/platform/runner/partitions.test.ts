@@ -4,7 +4,7 @@ import { stopPartitionedHosts } from '../../../src/platform/runner/partitions.js
 import type { RunnerView } from '../../../src/platform/runner/plan.js'
 
 function runnerThatMisses(...unreachable: string[]): RunnerView {
-  return { freeMb: 0, isDraining: false, isLate: false, joinedAt: 0, processes: [], unreachable }
+  return { freeMb: 0, idleCores: 0, isDraining: false, isLate: false, joinedAt: 0, processes: [], unreachable }
 }
 
 it.each([

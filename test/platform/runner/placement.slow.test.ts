@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { fn } from '../../../src/app/index.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
 import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
-import { APP, withRunner } from '../../sim/serverless/platform.js'
+import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
 
 const greeter = (settings = {}) => ({
   settings: { ...SETTINGS, idleTimeoutMs: 300_000, ...settings },
@@ -57,6 +57,41 @@ it('places no host in the memory that isolated tasks are using', () =>
     },
     { memoryMb: 10_000 },
   ))
+
+describe('with a backlog', () => {
+  const busy = {
+    settings: { ...SETTINGS, maxHosts: 3, idleTimeoutMs: 300_000 },
+    load: ({ sleep }: Runtime) => [fn('work', { shards: 1, concurrencyPerHost: 1 }, () => sleep(50_000))],
+  }
+  const startBacklog = async (platform: Platform) => {
+    const app = await platform.addCaller()
+    for (let run = 0; run < 10; run++) await app.start('work')
+    await platform.sleep(20_000)
+  }
+
+  it('adds no host until the machine has an idle core, but reports the demand', () =>
+    withRunner(async (platform, machine) => {
+      machine.idleCores = 0.2
+      await platform.deploy(busy)
+      await startBacklog(platform)
+      expect((await machine.started).demand()).toMatchObject([{ hosts: 1, unplacedHosts: 2 }])
+      machine.idleCores = 4
+      await platform.until('it has scaled out', () => platform.children(APP).length === 3)
+    }))
+
+  it('adds a host on the machine that has an idle core, although another has more memory', () =>
+    withRunner(
+      async (platform, machine) => {
+        machine.idleCores = 0
+        const idle = await platform.addMachine({ memoryMb: 2_000 })
+        idle.idleCores = 2
+        await platform.deploy(busy)
+        await startBacklog(platform)
+        expect([machine.children.size, idle.children.size]).toEqual([1, 2])
+      },
+      { memoryMb: 10_000 },
+    ))
+})
 
 describe('when memory is short', () => {
   it('an app that has scaled out makes room for one that has work and no host', () =>

@@ -83,6 +83,8 @@ export class Machine implements Processes {
   /** The virtual times at which hosts were started. */
   readonly starts: number[] = []
   readonly migrations = { started: 0, running: 0 }
+  /** What the runner measures. By default it cannot tell. */
+  idleCores: number | undefined
   /** Called before each use of the store by the runner. See `intercept`. */
   beforeCall: Parameters<typeof intercept>[1] = () => {}
   /** The endpoint of the node on this machine, if it has one. */
@@ -103,6 +105,7 @@ export class Machine implements Processes {
       logger: { log: (level: string, text: string) => cluster.trace.event(cluster.nowMs, this.name, level, text) },
       processes: this,
       probe: this.#probe,
+      idleCores: () => this.idleCores,
     }
     this.#db = ports.db
     this.started = retryTransient(

@@ -103,7 +103,9 @@ export class GraphWorkload {
     for await (const { id } of app.listRuns({ workflow: 'graph' })) {
       const run = app.getRun('graph', id)
       const [description, history] = await Promise.all([run.describe(), run.history()])
-      const result = await run.result().catch((error) => (error instanceof RunOutcomeError ? SKIPPED : String(error)))
+      const result = await run
+        .result({ timeout: '10s' })
+        .catch((error) => (error instanceof RunOutcomeError ? SKIPPED : String(error)))
       found.push(id, ...history.map(({ value }) => value))
       for (const { type } of history) world.count(type)
       world.report([...this.#compare(description, history, result)].map((problem) => `in the run ${id}, ${problem}`))

@@ -13,7 +13,9 @@ import { sizeOf } from '../../model/entity/patch/json-size.js'
 import { isEqualValue } from '../../model/entity/values/equality.js'
 import type { WorkflowDefinition } from '../../model/workflow/definitions/definition.js'
 import type { RunOutcomeError } from '../../model/workflow/errors/run-outcome-error.js'
+import { VisitorRequest } from '../../runtime/caller/visitor-request.js'
 import type { Action } from '../access.js'
+import { turnKeyOf } from '../admission/turns.js'
 import type { Exposure } from '../expose.js'
 import { authorizedRun, openOutput, publicFieldsOf } from '../operations.js'
 import { operationsOf, RUN_PERMISSIONS } from '../rules.js'
@@ -30,8 +32,10 @@ import { argumentsOf, bodyOf, keyOf, type OwnEndpoint, targetOf } from './endpoi
 import type { SocketRequest } from './request.js'
 import { sleep } from './view-retries.js'
 
-/** A wait for a result cannot be interrupted, so it is made in steps of this length. */
+/** A wait for a result is made in steps of this length, after each of which the caller's access is checked again. */
 const RESULT_WAIT_MS = 10_000
+/** A page can ask for a result only once its start has been answered. So a run that it may await counts as awaited for this long. */
+const PRESUMED_WAIT_MS = 2_000
 const SUCCESSOR_POLL_MS = 2_000
 
 export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): OwnEndpoint[] {
@@ -44,8 +48,11 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
     serve: (request: SocketRequest) => serve(request, { workflow, priority, labels, reuseId }),
   })
   const watch = (request: SocketRequest) => serveWatch(request, { workflow, reuseId })
+  const start = change((request, exposed) =>
+    serveStart(request, exposed, { mayBeAwaited: operations.includes('result') }),
+  )
   const all = [
-    { op: 'start', ...change(serveStart) },
+    { op: 'start', ...start },
     { op: 'cancel', ...change(serveCancel) },
     { op: 'result', serve: serveResult },
     { op: 'output', serve: serveOutput },
@@ -55,21 +62,37 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
   return [
     ...listed.map((endpoint) => ({ ...endpoint, permission: RUN_PERMISSIONS[endpoint.op] })),
     ...signals.map((name) => ({ op: 'signal', name, ...change(serveSignal) })),
-    ...startSignals.map((name) => ({ op: 'signalWithStart', name, ...change(serveStart) })),
+    ...startSignals.map((name) => ({ op: 'signalWithStart', name, ...start })),
     ...updates.map((name) => ({ op: 'update', name, ...change(serveUpdate) })),
     ...published.map((name) => ({ op: 'queryRun', name, permission: 'view', serve: serveQuery }) as const),
     ...published.map((name) => ({ op: 'watchRun', name, permission: 'view', serve: watch }) as const),
   ]
 }
 
-async function serveStart(request: SocketRequest, exposed: ExposedWorkflow): Promise<string> {
+async function serveStart(
+  request: SocketRequest,
+  exposed: ExposedWorkflow,
+  { mayBeAwaited }: { mayBeAwaited: boolean },
+): Promise<string> {
   const signalName = request.message.name
   const isIdGenerated = request.message.id === undefined && signalName === undefined
   const given = isIdGenerated ? '' : targetOf(request).id
   const key = keyOf(request)
-  const { id, start } = prepareStart(request, exposed, { id: given, body: bodyOf(request), signalName, key })
+  const visitorRequest = mayBeAwaited ? visitorRequestOf(request, PRESUMED_WAIT_MS) : undefined
+  const { id, start } = prepareStart(request, exposed, {
+    id: given,
+    body: bodyOf(request),
+    signalName,
+    key,
+    visitorRequest,
+  })
   await start()
   return id
+}
+
+function visitorRequestOf(request: SocketRequest, awaitedMs?: number): VisitorRequest {
+  const client = turnKeyOf({ address: request.session.ticket.address, caller: request.access.caller })
+  return new VisitorRequest(client, request, awaitedMs)
 }
 
 function serveSignal(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
@@ -162,8 +185,11 @@ async function serveResult(request: SocketRequest): Promise<unknown> {
   await access.authorize(action)
   // The wait may last for as long as the socket, and costs as much as a watch.
   if (!signal.aborted) onAbort(signal, request.session.ticket.admitWatch(null))
+  const visitorRequest = visitorRequestOf(request)
   while (!signal.aborted) {
-    const [outcome] = await Promise.allSettled([authorizedRun(request, type, id).result({ timeout: RESULT_WAIT_MS })])
+    const run = authorizedRun(request, type, id).forClient({ visitorRequest })
+    const [outcome] = await Promise.allSettled([run.result({ timeout: RESULT_WAIT_MS })])
+    if (signal.aborted) break
     await access.renew(action)
     if (outcome.status === 'fulfilled') return outcome.value
     const error = outcome.reason as HoldfastError | RejectedError | RunOutcomeError

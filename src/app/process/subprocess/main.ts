@@ -99,7 +99,7 @@ async function load(request: LoadRequest) {
 
 async function run({ task, args, fields, keys, traceparent }: RunTaskRequest): Promise<unknown> {
   const { tasks, db } = loaded
-  const app = appForStep(loaded.app, keys)
+  const app = appForStep(loaded.app, keys, { signal: () => context.signal })
   const { progress, write, close } = noticeSender()
   controller = new AbortController()
   const context: TaskContext = { ...fields, db, app, log, progress, write, signal: controller.signal }

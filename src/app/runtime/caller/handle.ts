@@ -8,7 +8,7 @@ import {
 import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { EntityWatchOptions, HandleOptions } from '../../model/app-types.js'
-import type { Visitor } from '../../model/entity/calls/visitor.js'
+import type { Visitor, VisitorWait } from '../../model/entity/calls/visitor.js'
 import { expectCaller, expectId, isReservedName } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { EncodedArguments } from '../../model/entity/values/schema.js'
@@ -36,11 +36,13 @@ export interface HandleSettings extends Pick<EncodedArguments, 'checkedArgs'> {
   readonly gatewayUser?: string | undefined
   /** Set if the handle comes from the `ctx.app` of a step. */
   readonly stepKeys?: StepKeys | undefined
+  /** Set if a visitor waits for the run of that step. */
+  readonly awaitedBy?: VisitorWait | undefined
 }
 
-/** Only `appForStep` sets `stepKeys`, and only the HTTP service sets the others. */
+/** Only `appForStep` sets `stepKeys` and `awaitedBy`, and only the HTTP service sets the others. */
 export type AnyHandleOptions = HandleOptions &
-  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys'>
+  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys' | 'awaitedBy'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -88,6 +90,7 @@ export class UntypedEntityHandle {
       consistency: 'a string or undefined',
       idempotencyKey: 'a string or undefined',
       stepKeys: 'an object or undefined',
+      awaitedBy: 'an object or undefined',
       visitor: 'an array or undefined',
       gatewayUser: 'a string or undefined',
       checkedArgs: 'a string or undefined',
@@ -109,6 +112,7 @@ export class UntypedEntityHandle {
       gatewayUser: options.gatewayUser ?? before.gatewayUser,
       checkedArgs: options.checkedArgs ?? before.checkedArgs,
       stepKeys: options.stepKeys ?? before.stepKeys,
+      awaitedBy: options.awaitedBy ?? before.awaitedBy,
     })
   }
 
@@ -116,9 +120,13 @@ export class UntypedEntityHandle {
     try {
       expectId('the name of the view', view)
       const { type, id } = this.#target
-      const { caller, timeoutMs, isStale, visitor, stepKeys, checkedArgs } = this.#settings
+      const { caller, timeoutMs, isStale, visitor, stepKeys, awaitedBy, checkedArgs } = this.#settings
       const request = { op: 'query', type, id, view, caller, args: this.#encode(values), isStale } as const
-      const origin = { ...(visitor && { visitor }), ...(stepKeys && { isFromStep: true }) }
+      const origin = {
+        ...(visitor && { visitor }),
+        ...(stepKeys && { isFromStep: true }),
+        ...(awaitedBy && { awaitedBy }),
+      }
       return this.#context.requests.query({ ...request, ...origin, ...(checkedArgs && { checkedArgs }) }, timeoutMs)
         .promise
     } catch (error) {
@@ -147,7 +155,7 @@ export class UntypedEntityHandle {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, checkedArgs } = this.#settings
+      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, awaitedBy, checkedArgs } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -168,6 +176,7 @@ export class UntypedEntityHandle {
         ...(checkedArgs && { checkedArgs }),
         ...(visitor && { visitor }),
         ...(stepKeys && { isFromStep: true }),
+        ...(awaitedBy && { awaitedBy }),
         ...(gatewayUser !== undefined && { user: gatewayUser }),
       }
       // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,

@@ -21,6 +21,7 @@ import {
   SHED,
   shedError,
   userScopedCallId,
+  type WaitRequest,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { withTraceparent } from '../base/tracing.js'
@@ -45,6 +46,10 @@ export class PendingRequest extends WheelTimer {
   mayHaveRun = false
   /** Whether the user may have made the same call before. A host sheds a call without looking that up. */
   mayBeRetry = false
+  /** Whether a host that sheds this call fails it, although it is no visitor's own. */
+  failsIfShed = false
+  /** Whether an attempt of this query is in flight. */
+  isPolling = false
   /** Why the last attempt failed. It is reported if the request times out. */
   lastFailure: Failure | null = null
   /** Called if the request fails with `OUTCOME_UNKNOWN`. */
@@ -141,6 +146,7 @@ export class RequestTracker {
   #readyQueues: CallQueue[] = []
   #count = 0
   #bytes = 0
+  #waits = 0
   #onDrained: (() => void) | null = null
 
   constructor(ports: AppPorts, router: Router) {
@@ -154,7 +160,7 @@ export class RequestTracker {
     { type, id }: EntityAddress,
     original: Call,
     timeoutMs: number,
-    { cancelsIfUnknown = false, mayBeRetry = false } = {},
+    { cancelsIfUnknown = false, mayBeRetry = false, failsIfShed = false } = {},
   ): Promise<unknown> {
     const { user, tracer } = this.#ports
     const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
@@ -163,6 +169,7 @@ export class RequestTracker {
     if (pending.isDone) return pending.promise
     // For a visitor's call, the transport knows better.
     pending.mayBeRetry = mayBeRetry && call.visitor === undefined
+    pending.failsIfShed = failsIfShed
     const name = `${type}/${id}`
     let queue = this.#queues.get(name)
     if (queue === undefined) {
@@ -189,6 +196,28 @@ export class RequestTracker {
     if (cancellations) this.#attemptAfter([...cancellations], request, pending, 0)
     else this.#attempt(request, pending, 0)
     return pending
+  }
+
+  /**
+   * Like `query`, for a wait that may have no timeout. Waits have a limit of their own, so that they always leave room for
+   * the calls that would end them.
+   */
+  wait(request: WaitRequest, timeoutMs: number | null): PendingRequest {
+    expectNoTransaction()
+    if (this.#ports.limits.exceeds('watchersMax', this.#waits + 1)) {
+      const message = `this process already has ${this.#waits} waits for runs; await fewer at once. The run continues`
+      throw new HoldfastError('OVERLOADED', message, { mayHaveBeenApplied: false })
+    }
+    const pending = this.query(request, timeoutMs)
+    const onEnd = () => this.#waits--
+    this.#waits++
+    pending.promise.then(onEnd, onEnd)
+    return pending
+  }
+
+  /** Sends a request once, and ignores the reply. */
+  notify(request: HostRequest): void {
+    this.#router.send(request, () => {})
   }
 
   /** Stops accepting requests, and resolves once the outstanding ones have finished. */
@@ -267,7 +296,9 @@ export class RequestTracker {
 
   #attempt(request: HostRequest, pending: PendingRequest, attempt: number): void {
     if (pending.isDone) return
+    pending.isPolling = true
     this.#router.send(request, (reply) => {
+      pending.isPolling = false
       if (reply.type === 'outcomes') this.#earnRetries()
       if (reply.type === 'outcomes') pending.settle(reply.outcomes[0]!)
       else if (reply.type !== 'failure') pending.resolve(reply)
@@ -337,7 +368,7 @@ export class RequestTracker {
       for (const { call, pending } of sent) {
         pending.mayHaveRun ||= reply.mayHaveRun === true
         pending.lastFailure = reply
-        if (!isRetryable(reply, call.visitor !== undefined)) pending.fail(reply)
+        if (!isRetryable(reply, call.visitor !== undefined || pending.failsIfShed)) pending.fail(reply)
       }
     }
     // A call needs no cancellation if it turns out that none of its attempts can have run.

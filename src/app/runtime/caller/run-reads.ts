@@ -11,6 +11,7 @@ import type { RunAddress } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import type { AppContext } from './built-in.js'
 import { awaitPoll } from './poll.js'
+import { awaitRun, throwIfAborted, type WaitLimits } from './run-wait.js'
 
 /**
  * Waits for the answer to an update. The run has queued the update already, so it may take effect whatever goes wrong
@@ -19,7 +20,7 @@ import { awaitPoll } from './poll.js'
 export async function awaitAnswer(
   context: AppContext,
   request: RunAddress & { update: string },
-  timeoutMs: number | null,
+  limits: WaitLimits,
 ): Promise<unknown> {
   const unknown = (reason: string, cause?: unknown) => {
     const problem = `${request.type}/${request.id} has the update, but its answer did not arrive: ${reason}`
@@ -27,16 +28,11 @@ export async function awaitAnswer(
     const advice = `check that ${causes}; with an idempotencyKey, the call is safe to repeat`
     return new HoldfastError('OUTCOME_UNKNOWN', `${problem}; ${advice}`, { cause })
   }
-  let end = () => {}
   try {
-    const pending = context.requests.query({ op: 'answer', ...request }, timeoutMs)
-    end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed' })
-    context.polls.add(end)
-    return await pending.promise
+    return await awaitRun(context, { op: 'answer', ...request }, limits)
   } catch (error) {
+    throwIfAborted(limits)
     throw error instanceof HoldfastError ? unknown(error.message, error) : error
-  } finally {
-    context.polls.delete(end)
   }
 }
 

@@ -10,6 +10,7 @@ import {
   type Respond,
   type RunRequest,
   unavailable,
+  type WaitNotice,
   type WatchRequest,
 } from '../base/messages.js'
 import type { Activation } from './activation.js'
@@ -24,7 +25,11 @@ import { resumeEntity } from './repairs/resume.js'
 import { scheduleRequest } from './schedule-request.js'
 
 /** Passes a request that its shard has admitted to the code that serves it, as soon as the entity is not being loaded. */
-export function serveRequest(activation: Activation, request: HostRequest, respond: Respond): void {
+export function serveRequest(
+  activation: Activation,
+  request: Exclude<HostRequest, WaitNotice>,
+  respond: Respond,
+): void {
   activation.markUsed()
   // Leases are not stored, so they need not wait for a load.
   if (request.op === 'leases') return respond(activation.presence?.serve(request) ?? DONE)
@@ -33,7 +38,7 @@ export function serveRequest(activation: Activation, request: HostRequest, respo
   switch (request.op) {
     case 'calls':
     case 'query':
-      return scheduleRequest(activation, request, respond, () => serveScheduled(activation, request, respond))
+      return scheduleRequest(activation, request, respond, (reply) => serveScheduled(activation, request, reply))
     case 'state':
       return serveStateAt(activation, request.revision, respond)
     case 'events':

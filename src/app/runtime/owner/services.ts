@@ -22,6 +22,7 @@ import type { BlockingHandlers } from './blocking-handlers.js'
 import type { CommitBatcher } from './commit-batcher.js'
 import type { CpuQuotas } from './cpu-quotas.js'
 import type { Fence } from './fence.js'
+import type { LateMessages } from './late-messages.js'
 import type { FeedBudget } from './watch/feed-budget.js'
 import type { PollBudget } from './watch/poll-budget.js'
 
@@ -47,6 +48,7 @@ export interface HostServices {
   readonly blockingHandlers: BlockingHandlers
   readonly cpuQuotas: CpuQuotas
   readonly pollBudget: PollBudget
+  readonly lateMessages: LateMessages
   /** Every read of an index awaits this first, so that it does not get the entries from before a migration. */
   readonly refreshWaits: { wait(type: string): Promise<void> }
   readonly memory: { readonly feeds: FeedBudget }

@@ -125,14 +125,18 @@ export class CallerGuard {
    * call's id, so the user can neither read other users' outcomes nor suppress their calls as duplicates.
    * `createsEntity` is dropped, because it makes the host assume that the entity is new, without reading the store.
    */
-  #sanitizeCall({ id, issuedAt, name, caller, args, traceparent, visitor, expectedRun }: Call): Call {
+  #sanitizeCall({ id, issuedAt, name, caller, args, traceparent, visitor, awaitedBy, expectedRun }: Call): Call {
     const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
     if (issuedAt > latest)
       throw new HoldfastError('UNAVAILABLE', `the time of a call is ${issuedAt}, expected at most ${latest}`)
     const { user } = this.#principal
     const scopedId = userScopedCallId(id, user)
     if (scopedId.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
-    const restrictions = { ...(visitor && { visitor }), ...(expectedRun && { expectedRun }) }
+    const restrictions = {
+      ...(visitor && { visitor }),
+      ...(awaitedBy && { awaitedBy }),
+      ...(expectedRun && { expectedRun }),
+    }
     return withTraceparent({ id: scopedId, issuedAt, name, caller, user, args, ...restrictions }, traceparent)
   }
 
@@ -170,6 +174,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'query':
     case 'watch':
     case 'result':
+    case 'endWait':
     case 'published':
     case 'output':
       return ['view']
@@ -189,6 +194,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'discardMessages':
       return ['repair']
     case 'report':
+    case 'awaited':
       return ['host']
     default:
       return assertNever(request)

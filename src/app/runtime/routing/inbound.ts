@@ -10,6 +10,7 @@ import {
   type Respond,
   replyBytes,
   SHED,
+  senderOf,
 } from '../base/messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
@@ -100,6 +101,9 @@ export class InboundConnections {
   #admit(channel: Channel, ...[request, minVersion, respond]: Parameters<Serve>): void {
     const isCallOrQuery = request.op === 'calls' || request.op === 'query'
     if (!isCallOrQuery || isMessage(request)) return this.#serve(request, minVersion, respond)
+    // The call of an awaited step belongs to a request that has been admitted already.
+    const sender = senderOf(request)
+    if (sender?.isFromStep && sender.awaitedBy !== undefined) return this.#serve(request, minVersion, respond)
     const run = () => {
       try {
         if (this.#channels.has(channel)) this.#serve(request, minVersion, respond)

@@ -69,7 +69,7 @@ const repairs: Readonly<Record<string, Repair>> = {
       .signal(name, data, { idempotencyKey: request.optional('key'), question: request.optional('question') })
       .then(() => `Sent signal ${name}.`),
   async update(run, name, data, request) {
-    const answer = await run.update(name, data, { idempotencyKey: request.optional('key') })
+    const answer = await run.update(name, data, { idempotencyKey: request.optional('key'), timeout: '10s' })
     return [`Sent update ${name}.`, answer !== undefined && [' Answer: ', value(answer)]]
   },
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),

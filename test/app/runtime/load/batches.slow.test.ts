@@ -89,7 +89,7 @@ const SOURCES: Record<BackgroundSource, Batch> = {
   steps: BATCHES.runs,
   jobs: BATCHES['items of a map'],
   timers: BATCHES.timers,
-  messages: BATCHES.messages,
+  messages: ({ app, modules }) => app.start(modules.parent),
   batches: BATCHES['consumed commits'],
   maintenance: ({ cluster }) => cluster.clock.sleep('2m'),
   async replays({ host, app, cluster }) {

@@ -1,6 +1,11 @@
+import { z } from 'zod'
+import type { Exchange } from '../../../../src/app/http/exchange.js'
+import type { Exposure } from '../../../../src/app/http/expose.js'
+import { serveFetch } from '../../../../src/app/http/fetch-route.js'
 import { createHandler } from '../../../../src/app/http/handler.js'
 import { gatewayLimits } from '../../../../src/app/http/limits.js'
 import { HttpService } from '../../../../src/app/http/service.js'
+import { FetchTransport } from '../../../../src/app/http/transport.js'
 import { type App, consumer, entity, expose, fn, workflow } from '../../../../src/app/index.js'
 import { createClient } from '../../../../src/browser/client.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
@@ -8,8 +13,10 @@ import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 import { type AcceptSocket, MemorySocket } from '../../../support/memory-socket.js'
 
+const IDS = z.array(z.string())
 const USERS = 100
 const TIMEOUT_MS = 5_000
+const AWAITABLE = ['steps', 'calling', 'mapping', 'wide', 'parent'] as const
 
 export const COUNTER = {
   initialState: () => ({ count: 0 }),
@@ -52,13 +59,16 @@ export function defineModules(work: (kind: 'visits' | 'items') => void) {
     for (let step = 0; step < 3; step++) await ctx.step('work', () => work('items'))
   })
   const item = fn('item', (_, _id: string) => work('items'))
-  const mapping = workflow('mapping', async (ctx, ids: string[]) => {
+  const mapping = workflow('mapping', { input: IDS }, async (ctx, ids: string[]) => {
     await ctx.map(item, ids, { collect: false })
   })
-  const calling = workflow('calling', async (ctx, id: string) => {
+  const calling = workflow('calling', { input: z.string() }, async (ctx, id: string) => {
     for (let step = 0; step < 3; step++) await ctx.step('call', ({ app }) => app.entity(Account, id).receive())
   })
-  const wide = workflow('wide', (ctx, ids: string[]) => Promise.all(ids.map((id) => ctx.step(id, () => work('items')))))
+  const wide = workflow('wide', { input: IDS }, (ctx, ids: string[]) =>
+    Promise.all(ids.map((id) => ctx.step(id, () => work('items')))),
+  )
+  const parent = workflow('parent', (ctx) => ctx.child(steps, undefined))
   const sleeping = workflow('sleeping', (ctx) => ctx.sleep('day', '1d'))
   // Choosing the limit is part of a start, and so gives it a cost.
   const limit = () => {
@@ -76,7 +86,7 @@ export function defineModules(work: (kind: 'visits' | 'items') => void) {
       views: { ticks: (live) => live.ticks },
     },
   })
-  return { Account, Room, Invoice, Order, report, steps, item, mapping, calling, wide, sleeping, costly }
+  return { Account, Room, Invoice, Order, report, steps, item, mapping, calling, wide, parent, sleeping, costly }
 }
 
 export interface Visit {
@@ -112,6 +122,16 @@ export class LoadWorld {
     await this.cluster.run(run, { timeout: '5m' })
   }
 
+  /** Adds a host with the same costs, which has some of the modules. */
+  async addHost(choose: (modules: ReturnType<typeof defineModules>) => object[]): Promise<void> {
+    const modules = defineModules((kind) => {
+      host.process.spend(this.#workMs)
+      this.ran[kind]++
+    })
+    const host = (await this.cluster.host({ name: 'test', modules: choose(modules), checkReplay: false })) as SimHost
+    await this.cluster.clock.sleep('3s')
+  }
+
   /** Starts visits at a multiple of the capacity, until `isOver`. */
   async offer(load: number, visit: (user: string) => Promise<unknown>, isOver: () => boolean): Promise<Visit[]> {
     const { clock } = this.cluster
@@ -136,13 +156,16 @@ export class LoadWorld {
   }
 
   /** Serves HTTP and sockets in a process, and returns the ways to visit it. */
-  serve(server: SimHost = this.host) {
+  serve(server: SimHost = this.host, more: readonly Exposure[] = []) {
     const { process, scheduler } = server
     const random = new SeededRandom(1)
     const exposures = [
       expose(this.modules.Account, { commands: ['visit'], authorize: 'everybody' }),
       expose(this.modules.Room, { live: { views: ['ticks'] }, authorize: 'everybody' }),
       expose(this.modules.costly, { operations: ['start'], authorize: () => true }),
+      ...AWAITABLE.map((name) =>
+        expose(this.modules[name], { operations: ['start', 'result'], authorize: () => true }),
+      ),
       expose(this.modules.sleeping, { operations: ['start', 'result'], authorize: () => true }),
     ]
     const service = new HttpService(
@@ -159,7 +182,7 @@ export class LoadWorld {
         limits: gatewayLimits,
         newRunId: () => server.idempotencyKey(),
       },
-      { expose: exposures, authenticate: ({ headers }) => headers.get('authorization') },
+      { expose: [...exposures, ...more], authenticate: ({ headers }) => headers.get('authorization') },
     )
     const handler = createHandler(service)
     const send = (path: string, init: RequestInit) => {
@@ -196,12 +219,26 @@ export class LoadWorld {
     const open = (user: string) =>
       createClient<{ expose: typeof exposures }>(ports, { token: () => user, timeout: TIMEOUT_MS })
     const pages = new Map<string, ReturnType<typeof open>>()
-    const socket = (user: string, id = user) => {
+    const pageOf = (user: string) => {
       const page = pages.get(user) ?? open(user)
       pages.set(user, page)
-      return page.entity('account', id).visit()
+      return page
     }
-    return { service, send, post, http, open, socket, traffic }
+    const socket = (user: string, id = user) => pageOf(user).entity('account', id).visit()
+    /** Serves one request with a route of the app's own, as the gateway does with its option `fetch`. */
+    const route = async (action: (app: App) => Promise<unknown>, signal: AbortSignal | null = null) => {
+      const transport = new FetchTransport(new Request('http://localhost/', { signal }), undefined)
+      const handle = async () => Response.json((await action(server)) ?? null)
+      const context = { app: server, db: server.db, address: null, authenticate: async () => null }
+      const respond = async (exchange: Exchange) => {
+        await exchange.admitCall()
+        await serveFetch(exchange, handle, context)
+      }
+      process.enter(() => void service.serve(transport, respond))
+      const response = await transport.response
+      if (!response.ok) throw await response.json()
+    }
+    return { service, send, post, http, open, pageOf, socket, route, traffic }
   }
 }
 

@@ -30,6 +30,22 @@ export type Visitor = readonly [
 ]
 
 /**
+ * Says that a visitor waits for some work, which therefore is no background work. Calls, messages and jobs pass this on
+ * to other hosts. It is never stored.
+ */
+export interface VisitorWait {
+  /** The same for all work of one request. */
+  readonly id: string
+  /** Whose turn the work takes in a host's scheduler. */
+  readonly client: string
+  /** For how much longer the work counts as awaited. */
+  readonly remainingMs: number
+}
+
+/** Says whose messages a host cannot keep up with: those of all clients, or of one client. */
+export type Lateness = 'everybody' | 'client'
+
+/**
  * The workflow run for which a visitor's request was authorized. Its host checks this, because the run may have been
  * deleted since, and another user's run may have taken its id. A missing field matches any run.
  */

@@ -27,14 +27,19 @@ export interface StartOptions<Signals = AnySignals> extends RunOptions<Signals> 
   readonly id?: string | undefined
 }
 
-/** The options of `app.invoke`. */
-export interface InvokeOptions<Signals = AnySignals> extends StartOptions<Signals> {
+/** The options of `run.result`. A wait also ends when its app closes, and with the HTTP request or the step that has made it. */
+export interface ResultOptions {
   /**
-   * How long to wait for the result: at most `'24d'`, or `Infinity`. The run continues after a timeout.
-   * @defaultValue the app's timeout
+   * How long to wait: at most `'24d'`, or `Infinity`. The run continues after a timeout.
+   * @defaultValue `Infinity`
    */
   readonly timeout?: Duration | undefined
+  /** Ends the wait, which then throws the signal's reason. The run continues. */
+  readonly signal?: AbortSignal | undefined
 }
+
+/** The options of `app.invoke`. */
+export interface InvokeOptions<Signals = AnySignals> extends StartOptions<Signals>, ResultOptions {}
 
 /**
  * A handle to one run of a workflow. A call that changes the run is applied at most once, and resolves when the change
@@ -52,14 +57,15 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   readonly id: string
   /**
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
-   * `timeout` is at most `'24d'`, or `Infinity`, and defaults to the app's timeout.
+   * Without a `timeout` or a `signal`, it waits for as long as the run takes.
    *
    * @throws RunOutcomeError `STUCK` if a task of the run or of a descendant is stuck (call again after repairing
    * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
    * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout, with the last error if the function or a step keeps failing.
-   * The run continues.
+   * `CANCELLED` if the app closes, or if the request of the app's `fetch` route that is waiting ends. `OVERLOADED` if this
+   * process has too many waits. In each case, the run continues.
    */
-  result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
+  result(options?: ResultOptions): Promise<Result>
   /**
    * Yields what the run's steps pass to `ctx.write`, from the start or after a position, and ends when the run does. Call
    * `result` for how it has ended. Every reader sees the same events in the same order, and may read at its own pace.
@@ -99,7 +105,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * ```
    * @throws RejectedError as the handler threw it, `FAILED` with a `StepError` as its `details` for any other error,
    * `CANCELLED` if the handler was, `FINISHED` if the run has ended without answering, or any rejection of `signal`.
-   * @throws HoldfastError `OUTCOME_UNKNOWN` on timeout. The update stays queued, or its handler goes on.
+   * @throws HoldfastError `OUTCOME_UNKNOWN` on timeout, or if the app or the request ends. The update stays queued, or its handler goes on.
    */
   update<Name extends keyof Updates & string>(
     name: Name,
@@ -219,14 +225,9 @@ export interface SignalOptions {
 }
 
 /** The options of `run.update`. */
-export interface UpdateOptions {
+export interface UpdateOptions extends ResultOptions {
   /** Makes the call safe to repeat: it then returns the same answer. A run keeps its last 1,000 answers. */
   readonly idempotencyKey?: string | undefined
-  /**
-   * How long to wait for the answer, or `Infinity`.
-   * @defaultValue the app's timeout
-   */
-  readonly timeout?: Duration | undefined
 }
 
 /** The options of `run.output`. */

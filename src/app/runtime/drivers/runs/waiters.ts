@@ -1,4 +1,5 @@
 import { type Outcome, type RejectedError, rejectionOutcome } from '../../../model/entity/calls/outcome.js'
+import type { VisitorWait } from '../../../model/entity/calls/visitor.js'
 import type { RowKey } from '../../../model/entity/rows.js'
 import { encode } from '../../../model/entity/values/values.js'
 import { expectDeclared } from '../../../model/workflow/api/run-schemas.js'
@@ -6,17 +7,40 @@ import { replacedOutcome } from '../../../model/workflow/commands/id-reuse.js'
 import { unexpectedRunOutcome } from '../../../model/workflow/commands/owner.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { journalKeys } from '../../../model/workflow/rows/journal.js'
-import { type FunctionRun, isFunctionRun, type RunEntityState } from '../../../model/workflow/state/run.js'
+import {
+  allSteps,
+  type FunctionRun,
+  isFunctionRun,
+  type RunEntityState,
+  type RunState,
+} from '../../../model/workflow/state/run.js'
+import { childId } from '../../../model/workflow/steps/children.js'
 import { forgottenAnswer, publishedOutcome, updateOutcome } from '../../../model/workflow/views/function-views.js'
 import { runOutcome } from '../../../model/workflow/views/run-views.js'
-import { failure, failureOf, type HostReply, type Respond, type WaitRequest } from '../../base/messages.js'
+import { AWAITED_MS } from '../../base/awaited-work.js'
+import {
+  type AwaitedRequest,
+  type EndWaitRequest,
+  type EntityAddress,
+  failure,
+  failureOf,
+  type HostReply,
+  type Respond,
+  type WaitNotice,
+  type WaitRequest,
+} from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
+import { runOf } from '../loaded-run.js'
+import type { WorkerLink } from './task-attempt.js'
 
 /** A waiting caller must repeat its request after this time, so callers that have gone away do not accumulate. */
 const WAIT_MS = 20_000
 /** The caller retries after `UNAVAILABLE`, so this makes it poll again. */
 const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not finished yet' })
+
+/** A run with more open children is a batch, whose other children stay background work. */
+const AWAITED_CHILDREN_MAX = 100
 
 interface Waiter {
   readonly request: WaitRequest
@@ -36,9 +60,12 @@ export class RunWaiters {
   readonly #shard: Shard
   /** By run id, oldest first. The waiters of one run expire together. */
   readonly #waiting = new Map<string, { readonly sinceMs: number; readonly waiters: Set<Waiter> }>()
+  readonly #workersOf: (id: string) => WorkerLink[]
 
-  constructor(shard: Shard) {
+  /** `workersOf` lists the workers that have jobs of a run. */
+  constructor(shard: Shard, workersOf: (id: string) => WorkerLink[]) {
     this.#shard = shard
+    this.#workersOf = workersOf
   }
 
   serve(activation: Activation, request: WaitRequest, respond: Respond): void {
@@ -50,6 +77,46 @@ export class RunWaiters {
     }
     waiting.waiters.add(waiter)
     this.#waiting.set(request.id, waiting)
+    if (request.op === 'result' && request.awaitedBy !== undefined) this.#charge(activation, request, request.awaitedBy)
+  }
+
+  onNotice(notice: WaitNotice): void {
+    if (notice.op === 'endWait') this.#end(notice)
+    else this.#spread(notice)
+  }
+
+  /** Drops a poll whose caller has stopped waiting. The run goes on, as background work. */
+  #end({ id, pollId }: EndWaitRequest): void {
+    const { waiters } = this.#waiting.get(id) ?? {}
+    if (waiters === undefined) return
+    for (const waiter of waiters) {
+      const { request, respond } = waiter
+      if (request.pollId !== pollId) continue
+      waiters.delete(waiter)
+      if (request.awaitedBy !== undefined)
+        this.#shard.host.ports.scheduler.awaited.remove(request, request.awaitedBy.id)
+      respond(NOT_YET)
+    }
+    if (waiters.size === 0) this.#waiting.delete(id)
+  }
+
+  /** Charges a run to the visitor who waits for it. Only a young run is, so that asking again does not prolong that. */
+  #charge({ machine }: Activation, { type, id }: WaitRequest, wait: VisitorWait): void {
+    const { startedAt = 0 } = (machine!.state as RunEntityState).run ?? {}
+    const remainingMs = Math.min(wait.remainingMs, Math.ceil(startedAt + AWAITED_MS - this.#shard.nowMs()))
+    if (remainingMs > 0) this.#spread({ op: 'awaited', type, id, awaitedBy: { ...wait, remainingMs } })
+  }
+
+  /** Marks a run as awaited, and the jobs and children that it has already started. Later ones carry the wait themselves. */
+  #spread(notice: AwaitedRequest): void {
+    const { host, activations } = this.#shard
+    const isNew = host.ports.scheduler.awaited.add(notice, notice.awaitedBy)
+    if (!isNew) return
+    for (const worker of new Set(this.#workersOf(notice.id))) worker.send(notice, () => {})
+    const activation = activations.get(notice.id)
+    const run = activation?.machine ? runOf(activation) : undefined
+    if (run === undefined) return
+    for (const child of firstOpenChildren(run)) host.router.send({ ...notice, ...child }, () => {})
   }
 
   onChange(activation: Activation): void {
@@ -122,6 +189,16 @@ export class RunWaiters {
       failed: (error) => respond(failureOf(error)),
     })
   }
+}
+
+function firstOpenChildren(run: RunState): EntityAddress[] {
+  const children: EntityAddress[] = []
+  for (const step of allSteps(run)) {
+    if (step.kind !== 'children') continue
+    for (const child of step.children.open.slice(0, AWAITED_CHILDREN_MAX - children.length))
+      children.push({ type: step.spec.target, id: childId(run, step.number, child) })
+  }
+  return children
 }
 
 function replyWith(outcome: Outcome): HostReply {
