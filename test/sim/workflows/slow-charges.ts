@@ -114,7 +114,7 @@ export class SlowChargeWorkload {
     account.charging--
     if (durationMs > TIMEOUT_MS) this.#world.count('charges after their timeout')
     if (random.chance(0.3)) throw new Error(ON_PURPOSE)
-    // A handler that has looked at its signal may have returned early, so its run cannot use the result.
+    // A cancelled handler that has looked at its signal may have returned early, so its outcome is unknown.
     if (random.chance(0.3) && ctx.signal.aborted) this.#world.count('charges that saw their signal')
   }
 

@@ -163,17 +163,17 @@ describe('a handler that reads its signal', () => {
     })
   })
 
-  it('is not retried if it returns after its timeout, and its result is kept for a repair', () => {
-    const script = { charge: { timeout: '1s', maxAttempts: 5 }, flow: { onFailure: 'wait' }, before: aborted } as const
-    return withBank(script, async ({ app, ledger, addWorker }) => {
-      await addWorker()
-      const run = await app.start('checkout')
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*returned a result that may be partial/)
-      await run.complete('charge', (await run.history()).find(({ type }) => type === 'discarded')!.value)
-      expect(await run.result()).toBe('receipt')
+  it.each([
+    ['its timeout', { timeout: '1s' }],
+    ['its heartbeat timeout', { heartbeatTimeout: '1s' }],
+  ] as const)('succeeds with a warning if it returns after %s', (_, limit) =>
+    withBank({ charge: { ...limit, maxAttempts: 5 }, before: aborted }, async ({ app, ledger, addWorker }) => {
+      const worker = await addWorker()
+      expect(await app.invoke('checkout')).toBe('receipt')
       expect(ledger).toEqual(['charge'])
-    })
-  })
+      expect(worker.logs.join()).toContain('if it has stopped early, it must throw')
+    }),
+  )
 })
 
 describe('a handler that never ends', () => {

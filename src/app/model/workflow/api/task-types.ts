@@ -23,7 +23,10 @@ export interface TaskContext {
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
-  /** Aborted when the result is no longer needed: on a timeout, a restart, host shutdown, or the end of the run. */
+  /**
+   * Aborted when the result is no longer needed: on a timeout, a restart, host shutdown, or the end of the run. To stop
+   * early, throw, as `signal.throwIfAborted()` does. What a handler returns after its timeout counts as its result.
+   */
   readonly signal: AbortSignal
   /** The store client of the host that runs this attempt. */
   readonly db: Holdfast
