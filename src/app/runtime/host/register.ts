@@ -18,7 +18,14 @@ import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
-import { applicableBackfills, diffFields, fieldName, listFields, namesOf } from '../../model/entity/state/fields.js'
+import {
+  applicableBackfills,
+  diffFields,
+  fieldName,
+  isDataKey,
+  listFields,
+  namesOf,
+} from '../../model/entity/state/fields.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { RUN_FORMAT_MIN } from '../../model/workflow/rows/run-format.js'
@@ -85,7 +92,8 @@ export async function registerEntityType(
   if (isSameVersion && added.length > 0) {
     const problem = `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}`
     const advice = adviceOnNewMembers(added, schemaVersion)
-    if (hasNewField && (await hasEntities(ports, { app, type, shards })))
+    // The deploy has checked the code of a release. What differs now comes from the clock or the environment.
+    if (hasNewField && ports.generation === undefined && (await hasEntities(ports, { app, type, shards })))
       throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
     ports.logger.log('warn', `${problem}; ${advice}`)
   }
@@ -198,7 +206,8 @@ export function adviceOnNewMembers(added: readonly string[], version: number): s
   const raise = `set version: ${version + 1}`
   if (added.every((member) => member.startsWith('live field ')))
     return `${raise}, and convert running live states with live.migrations: { ${version}: (old) => … }`
-  return `${raise}, and add new fields to stored states with migrations: { ${version}: (old) => … }`
+  const migrate = `${raise}, and add new fields to stored states with migrations: { ${version}: (old) => … }`
+  return `${migrate}; the names of the fields in initialState must not depend on the time or the environment`
 }
 
 /** Describes the state fields that a higher version adds without a migration. Returns null if there are none. */
@@ -276,7 +285,7 @@ function membersOf({
 }
 
 function fieldsOf(state: unknown): string[] {
-  return namesOf(state as Record<string, unknown>)
+  return namesOf(state as Record<string, unknown>).filter((name) => !isDataKey(name))
 }
 
 /** Returns the top-level fields of this code's initial live state. */

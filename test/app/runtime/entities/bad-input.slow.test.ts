@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { checkApp, entity } from '../../../../src/app/index.js'
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
+import { diffFields } from '../../../../src/app/model/entity/state/fields.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { fingerprintOf } from '../../../../src/app/runtime/owner/quarantine.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
@@ -149,6 +150,11 @@ describe('an error says what to do', () => {
     }))
 })
 
+it('a month that Holdfast 0.6 has stored as a field does not count as removed', () => {
+  const usage = { path: ['usage'], kind: 'object' }
+  expect(diffFields([usage, { path: ['usage', '2027-01'], kind: 'number' }], [usage]).removed).toEqual([])
+})
+
 describe('a host whose entity type has changed', () => {
   const listWith = (fields: object, changes: object = {}) => {
     const model = { shards: 4, initialState: () => ({ items: [], ...fields }), events: { touched() {} }, ...changes }
@@ -170,6 +176,26 @@ describe('a host whose entity type has changed', () => {
     scenario({ modules: [listWith({ rules: {} })] }, async ({ app, cluster }) => {
       await app.entity(listWith({}), 'a').touch()
       expect(await errorOf(start(cluster, listWith({ rules: { size: 0 } })))).toMatch('a new field rules.size')
+    }))
+
+  it.each<[string, (month: number) => object]>([
+    ['in a nested object', (month) => ({ usage: { [`2027-0${month}`]: 0 } })],
+    ['at the top', (month) => ({ [`2027-0${month}`]: 0 })],
+    ['as a number', (month) => ({ usage: { [month]: { calls: 0 } } })],
+    ['after a word', (month) => ({ usage: { [`month ${month}`]: 0 } })],
+  ])('starts next month, if its initial state has the month as a key %s', (_, fieldsIn) =>
+    scenario({ modules: [listWith(fieldsIn(1))] }, async ({ app, cluster }) => {
+      await app.entity(listWith({}), 'a').touch()
+      expect((await start(cluster, listWith(fieldsIn(2)))).logs).toEqual([])
+    }),
+  )
+
+  it('is refused for a new field whose name has a digit', () =>
+    scenario({}, async ({ app, cluster }) => {
+      await app.entity(List, 'a').add(1)
+      expect(await errorOf(start(cluster, listWith({ line2: '' })))).toMatch(
+        /a new field line2.*not depend on the time/,
+      )
     }))
 
   it('is refused if a higher version adds a field without a migration', () =>

@@ -41,6 +41,14 @@ export function fieldName({ path }: Pick<Field, 'path'>): string {
   return path.join('.')
 }
 
+/**
+ * A key that has a digit and is no identifier, such as `2027-01` or `7`, is data. It may come from the clock, so that
+ * unchanged code has another one tomorrow.
+ */
+export function isDataKey(name: string): boolean {
+  return /\d/.test(name) && !/^[\p{ID_Start}_$][\p{ID_Continue}$]*$/u.test(name)
+}
+
 /** Lists the fields of an initial state. It takes two of them, because random keys are not fields. */
 export function listFields(state: unknown, again: unknown): Field[] {
   const fields = [...fieldsUnder([], state, again)]
@@ -52,7 +60,7 @@ function* fieldsUnder(parent: FieldPath, value: unknown, again: unknown): Genera
   const names = namesOf(value)
   const hasRandomKeys = names.join() !== namesOf(again).join()
   if (hasRandomKeys && parent.length > 0) return
-  for (const name of names.filter((each) => Object.hasOwn(again, each))) {
+  for (const name of names.filter((each) => Object.hasOwn(again, each) && !isDataKey(each))) {
     const path = [...parent, name]
     yield { path, kind: kindOf(value[name]) }
     yield* fieldsUnder(path, value[name], again[name])
@@ -64,7 +72,9 @@ export function namesOf(object: Readonly<Record<string, unknown>>): string[] {
   return Object.keys(object).filter((name) => object[name] !== undefined)
 }
 
-export function diffFields(before: readonly Field[], after: readonly Field[]): FieldChanges {
+export function diffFields(stored: readonly Field[], after: readonly Field[]): FieldChanges {
+  // Holdfast 0.6 has listed data keys too.
+  const before = stored.filter(({ path }) => !path.some(isDataKey))
   const oldKinds = kindsByPath(before)
   const retyped = after.flatMap((field) => {
     const oldKind = oldKinds.get(keyOf(field.path))
