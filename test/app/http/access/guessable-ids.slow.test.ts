@@ -80,9 +80,12 @@ describe('a scoped id', () => {
     }),
   )
 
-  it('that no run could have fails the command', () =>
-    withExposed([], async (_, { fixture: { app } }) => {
-      await expect(app.entity(Cart, '$ann').checkOut('sale')).rejects.toThrow('without the leading "$"')
+  it('of an entity whose id begins with "$" is protected too', () =>
+    withExposed([anyId], async (connect, { fixture: { app } }) => {
+      const id = await app.entity(Cart, '$ann').checkOut('sale')
+      expect(await codeOf(connect('bob').start('order', 'a client', { id: id.replace('~1', '~2') }))).toBe(
+        'PERMISSION_DENIED',
+      )
     }))
 })
 

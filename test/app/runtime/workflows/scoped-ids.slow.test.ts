@@ -263,3 +263,22 @@ it('starts each run once, without a conflict, although crashes make an entity re
     expect(await deadLetterCodes(fixture, 'till')).toEqual([])
     expect(await app.listRuns({ workflow: job }).counts()).toMatchObject({ completed: 20 })
   }))
+
+describe('an entity whose id begins with "$", as those of child runs do,', () => {
+  it.each([
+    ['$5 voucher', '$5 voucher'],
+    ['$', '$'],
+    ['of the greatest length', '$'.repeat(256)],
+  ])('starts a run under a scoped id: %s', (_, id) =>
+    withTills(async ({ app }) => {
+      const runId = await tillOf(app, id).sell()
+      expect(await app.getRun(job, runId).result()).toBe('sale')
+    }),
+  )
+
+  it('shares no scoped id with an entity whose id resembles its escaped one', () =>
+    withTills(async ({ app }) => {
+      const ids = ['$5', '/$5', '%245'].flatMap((id) => ['a', 'a/b'].map((name) => tillOf(app, id).idOf(name)))
+      expect(new Set(await Promise.all(ids)).size).toBe(6)
+    }))
+})

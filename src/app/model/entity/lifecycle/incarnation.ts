@@ -5,7 +5,6 @@
  * differ when a creation is repeated after a restore. The entity's log keeps the count, and hands it over to its shard's
  * `UseCounts` when it is purged. Both yield the same next incarnation, so it does not matter whether the purge comes first.
  */
-import { invalidArgument } from '../../../../common/base/arguments.js'
 import { ID_LENGTH_MAX, isId } from '../definition.js'
 import type { Incarnation, Snapshot, UseCounts } from '../rows.js'
 import { escapedName } from '../values/escaped-name.js'
@@ -61,21 +60,18 @@ export class Incarnations {
 
   /** Implements `ctx.scopedId`. A command that finds no entity belongs to the incarnation that it is about to begin. */
   scopedId(name: string, { type, exists }: { readonly type: string; readonly exists: boolean }): string {
-    // The start would be rejected only after the entity had committed its part.
-    if (this.#id.startsWith('$'))
-      throw invalidArgument(
-        'the id of an entity with scoped ids',
-        this.#id,
-        'one without the leading "$" of child runs',
-      )
     const { generation, count } = (exists ? this.#current : this.#next()) ?? UNCOUNTED
     // The type keeps `product/lamp` and `rental/lamp` apart. It follows the id, so that a rule can test an id's prefix.
     const prefix = `${this.#id}/${type}:`
     const suffix = generation === 0 ? `~${count}` : `~${generation}.${count}`
+    const lengthMax = ID_LENGTH_MAX - suffix.length
+    // Only child runs have ids that begin with "$". A leading slash cannot be taken for the id of another entity.
+    if (this.#id.startsWith('$'))
+      return `/${escapedName(name, { prefix, separator: '/', lengthMax: lengthMax - 1 })}${suffix}`
     const plainId = prefix + name + suffix
     // With a slash, the entity `a` and the name `b/cart:c` would give the same id as the entity `a/cart:b` and the name `c`.
     if (isId(plainId) && !name.includes('/')) return plainId
-    return escapedName(name, { prefix, separator: '/', lengthMax: ID_LENGTH_MAX - suffix.length }) + suffix
+    return escapedName(name, { prefix, separator: '/', lengthMax }) + suffix
   }
 
   /** Begins the next incarnation. The current transition must write a snapshot. */
