@@ -20,5 +20,5 @@ export function earlyCallFailure({ key, listing }: EntityMachine, call: Call, no
   // `listing` is the run's entry in the index of runs. It is missing, or has the status `ABSENT`, before the start.
   const isAbsent = (listing?.status ?? ABSENT) === ABSENT
   if (!isAbsent || !WAITING_COMMANDS.includes(call.name) || nowMs >= call.issuedAt + START_WAIT_MS) return null
-  return unavailable(`the run ${entityName(key)} has not been started`)
+  return { ...unavailable(`the run ${entityName(key)} has not been started`), awaitsStart: true }
 }

@@ -131,7 +131,8 @@ interface CallQueue extends EntityAddress {
  * Sends a process's calls and queries, and handles their limits, timeouts and retries.
  *
  * Calls to one entity stay in order because at most one request per entity is in flight, and each request starts with
- * the oldest outstanding call. Calls made in the meantime are batched into the next request.
+ * the oldest outstanding call. Calls made in the meantime are batched into the next request. The one exception is
+ * the start of a run, which overtakes the calls that wait for that run to exist.
  *
  * A call that has timed out may still be on its way, in a stalled connection or a paused host. So that it cannot run
  * after later calls, it is replaced by a *cancellation*: a call with the same id that always fails. The host
@@ -373,7 +374,8 @@ export class RequestTracker {
     }
     // A call needs no cancellation if it turns out that none of its attempts can have run.
     for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
-    if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall) {
+    const hasMovedStart = reply.type === 'failure' && reply.awaitsStart === true && maybeMoveStartToFront(queue)
+    if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall && !hasMovedStart) {
       const attempt = queue.attempt++
       const retry = () => this.#send(queue)
       const hasVisitor = queue.calls.some(({ call, pending }) => call.visitor !== undefined && !pending.isDone)
@@ -432,6 +434,14 @@ export function expectNoTransaction(): void {
 
 /** A visitor's own client decides whether to retry what a host has shed. Retries at two levels would multiply. */
 function isRetryable({ code, isShed }: Failure, isForVisitor = false): boolean {
+/** Lets the first start in a run's queue overtake the calls that wait for it. Returns whether there was one. */
+function maybeMoveStartToFront({ calls }: CallQueue): boolean {
+  const at = calls.findIndex(({ call, pending }) => call.name === 'start' && !pending.isDone)
+  if (at <= 0) return false
+  calls.unshift(...calls.splice(at, 1))
+  return true
+}
+
   if (isShed && isForVisitor) return false
   return errorCatalogue[code].retry === 'sdk'
 }
