@@ -1,8 +1,13 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
-import { checkedHashOf } from '../model/entity/values/checked-hash.js'
-import { findDifference, isEqualValue, isRecord } from '../model/entity/values/equality.js'
+import {
+  type CheckedMessage,
+  checkedHashOf,
+  checkedMessageOf,
+  hasKeptAll,
+} from '../model/entity/values/checked-hash.js'
+import { findDifference, isEqualValue } from '../model/entity/values/equality.js'
 import { validate, validateArguments } from '../model/entity/values/schema.js'
 import type { Access } from './access.js'
 import { validateCopy } from './hooks.js'
@@ -35,7 +40,9 @@ export function validateClientArguments(
   const parseArguments = (copy: unknown[]) => validateArguments(name, schemas, copy)
   const parsed = parse(access, `the arguments of ${name}`, args, parseArguments)
   if (parsed.expectRepeatable === undefined || hasKeptAll(args, parsed.input)) return parsed
-  return { input: parsed.input, ...hashOnceRead(parsed, parsed.input.slice(0, args.length)) }
+  const { expectRepeatable, wasRead } = trackReading(parsed)
+  const checkedHash = () => (wasRead() ? checkedHashOf(parsed.input.slice(0, args.length)) : undefined)
+  return { input: parsed.input, expectRepeatable, checkedHash }
 }
 
 /** A run's input, or the data of a signal or update. */
@@ -44,8 +51,10 @@ export interface ClientValue {
   readonly sent: unknown
   /** What the handler will get, and what the rules therefore see. */
   readonly parsed: ParsedInput
-  /** Returns the value's hash if a rule has read it. The run may have another schema than this server. */
+  /** Returns the hash of an input, if a rule has read it. The run may have another schema than this server. */
   checkedHash(): string | undefined
+  /** The same for a signal or an update. */
+  checkedMessage(): CheckedMessage | undefined
 }
 
 /** Clients that speak JSON send null for nothing, so null is a value only if the schema accepts it. */
@@ -72,27 +81,23 @@ export function validateClientValue(
 }
 
 function clientValueOf(sent: unknown, parsed: ParsedInput): ClientValue {
-  const { expectRepeatable, checkedHash } = hashOnceRead(parsed, parsed.input)
-  return { sent, parsed: { input: parsed.input, expectRepeatable }, checkedHash }
+  const { expectRepeatable, wasRead } = trackReading(parsed)
+  return {
+    sent,
+    parsed: { input: parsed.input, expectRepeatable },
+    checkedHash: () => (wasRead() ? checkedHashOf(parsed.input) : undefined),
+    checkedMessage: () => (wasRead() ? checkedMessageOf(sent, parsed.input) : undefined),
+  }
 }
 
-/** `expectRepeatable` is called whenever a rule has read the input, and `checkedHash` returns nothing until then. */
-function hashOnceRead(parsed: ParsedInput, hashed: unknown) {
+/** `expectRepeatable` is called whenever a rule has read the input. */
+function trackReading(parsed: ParsedInput) {
   let wasRead = false
   const expectRepeatable = async () => {
     wasRead = true
     await parsed.expectRepeatable?.()
   }
-  return { expectRepeatable, checkedHash: () => (wasRead ? checkedHashOf(hashed) : undefined) }
-}
-
-/** Whether a schema has at most added to a value, so that a rule sees everything that the client has sent. */
-export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
-  const areContainers = (isRecord(sent) && isRecord(parsed)) || (Array.isArray(sent) && Array.isArray(parsed))
-  if (!areContainers) return sent === undefined || isEqualValue(sent, parsed)
-  return Object.entries(sent).every(
-    ([key, each]) => Object.hasOwn(parsed, key) && hasKeptAll(each, Reflect.get(parsed, key)),
-  )
+  return { expectRepeatable, wasRead: () => wasRead }
 }
 
 function parse<Sent, T>({ shared }: Access, what: string, sent: Sent, parseCopy: (copy: Sent) => T): ParsedInput<T> {

@@ -83,9 +83,11 @@ export class PendingRequest extends WheelTimer {
     try {
       this.resolve(unwrapOutcome(decode<Outcome>(outcome)))
     } catch (error) {
-      // Unlike other rejections, throttling is not committed under the call's id. An earlier attempt that is still on
+      // Throttling and a mismatch of schemas are not committed under the call's id. An earlier attempt that is still on
       // its way may therefore run, and `fail` reports that the outcome is unknown.
-      if (error instanceof ThrottledError && this.mayHaveRun) this.fail(error)
+      const isUncommitted =
+        error instanceof ThrottledError || (error instanceof HoldfastError && error.code === 'UNAVAILABLE')
+      if (isUncommitted && this.mayHaveRun) this.fail(error)
       else if (this.#end()) this.#reject(error)
     }
   }
@@ -432,8 +434,6 @@ export function expectNoTransaction(): void {
   expectOutsideTransaction('an entity, workflow or other part of an app', 'call it before or after the transaction')
 }
 
-/** A visitor's own client decides whether to retry what a host has shed. Retries at two levels would multiply. */
-function isRetryable({ code, isShed }: Failure, isForVisitor = false): boolean {
 /** Lets the first start in a run's queue overtake the calls that wait for it. Returns whether there was one. */
 function maybeMoveStartToFront({ calls }: CallQueue): boolean {
   const at = calls.findIndex(({ call, pending }) => call.name === 'start' && !pending.isDone)
@@ -442,6 +442,8 @@ function maybeMoveStartToFront({ calls }: CallQueue): boolean {
   return true
 }
 
+/** A visitor's own client decides whether to retry what a host has shed. Retries at two levels would multiply. */
+function isRetryable({ code, isShed }: Failure, isForVisitor = false): boolean {
   if (isShed && isForVisitor) return false
   return errorCatalogue[code].retry === 'sdk'
 }

@@ -76,11 +76,16 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all(Object.values(sites).map((site) => site.close())))
 
-describe.each(Object.entries(CALLS))('%s', (_, call) => {
-  it('does not get a field that was hidden from the rule', async () => {
-    expect(JSON.stringify(await call(sites.bonus.url, { cents: 1, bonus: 1_000 }))).toContain('VERSION_CHANGED')
-  })
+// A page retries until the deploy is over, which deploy-mismatches tests on virtual time.
+it.each(['a command over HTTP', 'a query over HTTP', 'an event stream'])(
+  '%s does not get a field that was hidden from the rule',
+  async (title) => {
+    const answer = await CALLS[title]!(sites.bonus.url, { cents: 1, bonus: 1_000 })
+    expect(JSON.stringify(answer)).toContain('UNAVAILABLE')
+  },
+)
 
+describe.each(Object.entries(CALLS))('%s', (_, call) => {
   it('gets a new default, if the rule has seen all that was sent', async () => {
     expect(await call(sites.gifts.url, { cents: 1 })).toEqual({ cents: 1, isGift: false })
   })
@@ -95,5 +100,5 @@ it('does not share the value of a watcher that may pass the field', async () => 
   const updates = sites.bonus.host.entity('wallet', 'a').watch(['quote', payment])
   const first = await updates[Symbol.asyncIterator]().next()
   expect(first.value).toMatchObject({ value: payment })
-  expect(await CALLS['a watch']!(sites.bonus.url, payment)).toBe('VERSION_CHANGED')
+  expect(JSON.stringify(await CALLS['an event stream']!(sites.bonus.url, payment))).toContain('UNAVAILABLE')
 })

@@ -67,7 +67,7 @@ class Shop {
 const PLACES: Record<string, (shop: Shop, input: object, later: z.ZodType) => Promise<boolean>> = {
   async 'a start on a newer host'(shop, input, later) {
     await shop.deploy(payoutOf(later))
-    return (await shop.start(input)).includes('VERSION_CHANGED')
+    return (await shop.start(input)).includes('UNAVAILABLE')
   },
   async 'a restart'(shop, input, later) {
     await shop.deploy(payoutOf(Payment))

@@ -140,6 +140,6 @@ describe.each([
     const api = host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
     const send = (data: object) => api.fetch(new Request(`http://localhost${path}`, post(data)))
     expect((await send({ cents: 1 })).ok).toBe(true)
-    expect(await (await send({ cents: 1, bonus: 1_000 })).text()).toContain('VERSION_CHANGED')
+    expect(await (await send({ cents: 1, bonus: 1_000 })).text()).toContain('than the access rule has seen')
   })
 })

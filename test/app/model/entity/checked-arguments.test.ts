@@ -30,6 +30,6 @@ describe.each<[string, (fields: Record<string, string>) => unknown]>([
   })
 
   it('is rejected by a host that keeps a field which the rule has not seen', () => {
-    expect(() => parseOnHost(WithBonus)).toThrow('VERSION_CHANGED')
+    expect(() => parseOnHost(WithBonus)).toThrow('than the access rule has seen')
   })
 })

@@ -7,6 +7,7 @@ import { safeguardsOf } from '../isolation/safeguards.js'
 import type { SharingScope } from '../isolation/shared-objects.js'
 import type { AppLimits } from '../limits.js'
 import { type EntityKey, entityName } from '../rows.js'
+import { SchemaMismatchError } from '../values/checked-hash.js'
 import { decode, encodeChecked } from '../values/values.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 
@@ -30,7 +31,7 @@ interface CalledHandler {
 
 interface ErrorOutcome {
   readonly outcome: Outcome
-  /** Null if the outcome is a rejection. */
+  /** Null if nobody is at fault, as with a rejection. */
   readonly failure: HoldfastError | null
 }
 
@@ -47,6 +48,8 @@ export function outcomeOfError(entity: CalledEntity, handler: CalledHandler, err
       return outcomeOfError(entity, { kind, name }, encodingError)
     }
   }
+  if (error instanceof SchemaMismatchError)
+    return { outcome: { failed: error.code, message: error.message }, failure: null }
   const handlers = kind === 'command' ? definition.commands : definition.views
   const isCallerAtFault = !handlers.has(name) || error instanceof ValidationError
   const failure = isCallerAtFault

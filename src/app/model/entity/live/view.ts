@@ -7,6 +7,7 @@ import type { EntityDefinition } from '../definition.js'
 import { protectPrototypes } from '../isolation/built-ins.js'
 import { freeze, isWriteError, lend } from '../isolation/freeze.js'
 import { type EntityKey, entityName } from '../rows.js'
+import { SchemaMismatchError } from '../values/checked-hash.js'
 import { callView, type ViewCall } from '../views/view.js'
 import { liveViewOf } from './definition.js'
 
@@ -26,7 +27,8 @@ export function evaluateLiveView(target: LiveViewTarget, state: object, previous
   try {
     return protectPrototypes(() => freeze(callView(view, lend(state), target), previous, 'its value'))
   } catch (error) {
-    if (error instanceof RejectedError || error instanceof ValidationError) throw error
+    if (error instanceof RejectedError || error instanceof ValidationError || error instanceof SchemaMismatchError)
+      throw error
     const what = `the live view ${formatArgument(target.view)} of ${entityName(target.key)}`
     const advice = isWriteError(error) ? '; only the tick may change the live state, so work on a copy' : ''
     throw new HoldfastError('COMMAND_FAILED', `${what} failed: ${messageOf(error)}${advice}`, { cause: error })

@@ -1,5 +1,76 @@
+/**
+ * Lets a host tell whether its schema gives a handler what an access rule has read. The rule runs in the HTTP server,
+ * which may have another release of that schema (decision 0178).
+ */
 import { hash } from 'node:crypto'
 import { encodeLargeValue } from '../../../../client/data/values.js'
+import { brandClass } from '../../../../common/base/brand.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { isEqualValue, isRecord } from './equality.js'
+
+/** The host and the HTTP server run different releases. Nothing is stored of the call, so it can be retried. */
+export class SchemaMismatchError extends HoldfastError {
+  constructor(what: string) {
+    const problem = `the host parses ${what} into another value than the access rule has seen`
+    super('UNAVAILABLE', `${problem}; try again once all servers run the same release`)
+  }
+}
+brandClass(SchemaMismatchError, 'SchemaMismatchError')
+
+/** What an access rule has read of a signal or an update. A run of an older version has fewer defaults to add. */
+export interface CheckedMessage {
+  /** The hash of the parsed data, without the fields that the schema has added. */
+  readonly sentFields: string
+  /** A hash for each name of an added field. It is missing if the schema has hidden nothing from the rule. */
+  readonly addedFields?: readonly string[] | undefined
+}
+
+export function checkedMessageOf(sent: unknown, parsed: unknown): CheckedMessage {
+  const { sentFields, addedFields } = hashFields(sent, parsed)
+  return hasKeptAll(sent, parsed) ? { sentFields } : { sentFields, addedFields }
+}
+
+/**
+ * Whether a handler may get `parsed`. The fields that the client has sent must be as the rule has seen them. A field that
+ * the rule has not seen could be made of what was hidden from it, so it is allowed only if nothing was.
+ */
+export function fitsCheckedMessage(checked: CheckedMessage, sent: unknown, parsed: unknown): boolean {
+  const { sentFields, addedFields } = hashFields(sent, parsed)
+  return sentFields === checked.sentFields && addedFields.every((each) => checked.addedFields?.includes(each) ?? true)
+}
+
+/** Whether a schema has at most added to a value, so that a rule sees everything that the client has sent. */
+export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
+  const areContainers = (isRecord(sent) && isRecord(parsed)) || (Array.isArray(sent) && Array.isArray(parsed))
+  if (!areContainers) return sent === undefined || isEqualValue(sent, parsed)
+  return Object.entries(sent).every(
+    ([key, each]) => Object.hasOwn(parsed, key) && hasKeptAll(each, Reflect.get(parsed, key)),
+  )
+}
+
+function hashFields(sentData: unknown, parsedData: unknown): { sentFields: string; addedFields: string[] } {
+  // The fields are grouped by name, so that a default in each item of a long array takes only one hash.
+  const added = new Map<string, unknown[]>()
+  const withoutAdded = (sent: unknown, parsed: unknown, path: readonly (string | number)[]): unknown => {
+    if (Array.isArray(sent) && Array.isArray(parsed))
+      return parsed.map((item, at) => withoutAdded(sent[at], item, [...path, at]))
+    if (!isRecord(sent) || !isRecord(parsed)) return parsed
+    const kept: [string, unknown][] = []
+    for (const name of Object.keys(parsed).sort()) {
+      const value = parsed[name]
+      const place = [...path, name]
+      if (value === undefined) continue
+      if (Object.hasOwn(sent, name) && sent[name] !== undefined)
+        kept.push([name, withoutAdded(sent[name], value, place)])
+      else if (added.has(name)) added.get(name)!.push([place, value])
+      else added.set(name, [[place, value]])
+    }
+    return Object.fromEntries(kept)
+  }
+  // The data as a whole can have a default too, so it is treated like a field.
+  const sentFields = checkedHashOf(withoutAdded({ data: sentData }, { data: parsedData }, []))
+  return { sentFields, addedFields: [...added.values()].map(checkedHashOf) }
+}
 
 /** Hashes a value that an access rule has read. A parsed value need not be storable, so it may have methods. */
 export function checkedHashOf(value: unknown): string {

@@ -8,9 +8,8 @@ import {
   type StandardResult,
   ValidationError,
 } from '../../../../common/base/schema.js'
-import { RejectedError } from '../calls/outcome.js'
 import { protectPrototypes } from '../isolation/built-ins.js'
-import { checkedHashOf } from './checked-hash.js'
+import { checkedHashOf, SchemaMismatchError } from './checked-hash.js'
 import { decodeArguments, expectSynchronous } from './values.js'
 
 export interface EncodedArguments {
@@ -55,8 +54,7 @@ export function parseArguments(
   const sent = decodeArguments(args)
   const values = validateArguments(name, schemas, sent)
   if (checkedArgs === undefined || checkedArgs === checkedHashOf(values.slice(0, sent.length))) return values
-  const problem = `the entity's host parses the arguments of ${name} into other values than the access rule has seen`
-  throw new RejectedError('VERSION_CHANGED', `${problem}; make a new call once all servers run the same release`)
+  throw new SchemaMismatchError(`the arguments of ${name}`)
 }
 
 /** Validates the option `schemas` or `live.schemas`. `names` lists the commands and views that it may describe. */
