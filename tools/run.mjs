@@ -122,6 +122,10 @@ const tasks = {
         about: 'random workflow functions under faults and code changes, against an oracle',
         program: 'test/sim/functions/run.js',
       },
+      releases: {
+        about: 'histories of versions, patches and rollbacks under open runs',
+        program: 'test/sim/releases/run.js',
+      },
       serverless: {
         about: 'deploys, sleeping apps and scaling under faults of runners',
         program: 'test/sim/serverless/run.js',

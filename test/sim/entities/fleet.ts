@@ -137,8 +137,10 @@ export class Fleet {
   }
 
   /** Adds a host with other definitions during `run`. It gets faults, but is not scaled down or redeployed. */
-  async addExtraHost(modules: readonly object[]): Promise<void> {
-    this.#injectFaults(await this.#addHost(modules))
+  async addExtraHost(modules: readonly object[]): Promise<SimHost> {
+    const host = await this.#addHost(modules)
+    this.#injectFaults(host)
+    return host
   }
 
   /** Stops some hosts after the last call, so that their pending work can be found only through the timer index. */

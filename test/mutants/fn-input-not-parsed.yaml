@@ -1,0 +1,11 @@
+breaks: ctx.run parses the input of an fn
+standsFor: a refund above the maximum of its schema
+killedBy:
+  simulation: releases
+  seed: 4
+edits:
+  - file: src/app/runtime/worker/functions/execution.ts
+    text: |-
+      parseValue('the input', schema, input)
+    replacement: |-
+      input

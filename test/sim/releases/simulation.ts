@@ -1,0 +1,162 @@
+/** Takes an app through a random history of releases, while values enter its runs by every path. */
+import type { App } from '../../../src/app/index.js'
+import { healthyLink } from '../../../src/testing/simulator/world/network.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { Fleet } from '../entities/fleet.js'
+import { ON_PURPOSE } from '../entities/model.js'
+import { type EntityPlan, LARGE_CACHES } from '../entities/plan.js'
+import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
+import type { World } from '../entities/world.js'
+import { settles } from '../workflows/simulation.js'
+import { Code, TARGETS, type Target } from './code.js'
+import { Oracle } from './oracle.js'
+import { PATHS, type Path } from './paths.js'
+import { Sender, type SenderDeps } from './sender.js'
+import { Team } from './team.js'
+
+export const FAULTS = ['crash', 'pause', 'zombie', 'deaf to nodes'] as const
+
+/** About the time from one release to the next. Faults are injected, and paths begin, for as long as the releases take. */
+const RELEASE_MS = 2_600
+/** The runs that live through all releases. */
+const ENDLESS_RUNS = 2
+/** So many consecutive seeds share the paths among them. */
+const SEEDS_FOR_ALL_PATHS = 6
+const SETTLE_TIMEOUT_MS = 40_000
+const EXPECTED_LINES = [
+  new RegExp(ON_PURPOSE),
+  /^warn: .* is stuck/,
+  /^warn: .* the run has ended with \d+ unread signals/,
+  /^warn: .* the run stays on version \d until it has read/,
+  /^warn: task .*(ignores ctx.signal|after its host had closed)/,
+  /^warn: a task of .* succeeded, but (the|its) result/,
+  /^(warn|error): .*migration/,
+]
+
+/** Most histories are short, because starting hosts is the greatest cost of a seed. */
+const releasesOf = (seed: number) => (seed % 7 === 0 ? 6 : 3)
+
+/** The store is one healthy node. Other simulations cover its faults, and this one needs many cheap seeds. */
+export function randomReleasePlan(seed: number): EntityPlan {
+  const random = new SeededRandom(seed).fork('release plan')
+  const store = {
+    nodes: 1,
+    ranges: 1,
+    clients: 0,
+    thinkMsMax: 0,
+    faults: [],
+    healedMs: releasesOf(seed) * RELEASE_MS,
+    clockOffsetsMs: [0],
+    syncMsMax: 2,
+    quality: { ...healthyLink, jitterMs: random.pick([0.2, 15]) },
+    limits: LARGE_CACHES,
+  }
+  return {
+    store,
+    hosts: 2,
+    hostFaults: ['crash', ...FAULTS],
+    faultGapMs: random.pick([3_000, 10_000]),
+    isLong: false,
+    deploys: true,
+    raisesVersion: true,
+    checksForLeaks: false,
+    checkReplay: random.chance(0.2),
+    shards: 1,
+    retentionMs: 0,
+    thinkMs: 0,
+    // Most releases are replaced sooner than a run would notice, by default, that no host has its code.
+    limits: random.chance(0.7) ? { noWorkerMs: 500 } : {},
+  }
+}
+
+export function simulateReleases(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomReleasePlan(job.seed), (world) => new Simulation(world, job.seed))
+}
+
+class Simulation {
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #oracle: Oracle
+  readonly #code: Code
+  readonly #team: Team
+  readonly #releases: number
+  readonly #paths: readonly (readonly [string, Path])[]
+  readonly #scheduledTarget: Target
+  /** The ids of the senders that still have something to do. */
+  readonly #busy = new Set<string>()
+
+  constructor(world: World, seed: number) {
+    this.#world = world
+    this.#releases = releasesOf(seed)
+    this.#paths = Object.entries(PATHS).filter((_, index) => (seed + index) % SEEDS_FOR_ALL_PATHS === 0)
+    this.#random = world.cluster.random.fork('paths')
+    this.#oracle = new Oracle(world)
+    this.#scheduledTarget = this.#random.pick(TARGETS)
+    this.#code = new Code(this.#oracle, { shards: world.plan.shards, scheduledTarget: this.#scheduledTarget })
+    this.#team = new Team(world, this.#oracle, this.#code)
+  }
+
+  definitions(): object[] {
+    return this.#code.modulesOf(this.#team.history[0]!)
+  }
+
+  randomEntity(): { type: string; id: string } {
+    return { type: 'subscription', id: 'endless-0' }
+  }
+
+  /** Nobody repairs a run that a release has stalled. The last release alone must let them all finish. */
+  async run(fleet: Fleet): Promise<void> {
+    const world = this.#world
+    const db = world.cluster.client()
+    const app = await fleet.start()
+    this.#startSenders({ world, app, oracle: this.#oracle, code: this.#code, team: this.#team })
+    await fleet.run(db, () => this.#team.work(fleet, app, this.#releases))
+    this.#oracle.isOver = true
+    if (await settles(world, app, [this], SETTLE_TIMEOUT_MS)) await fleet.finish(db, EXPECTED_LINES)
+  }
+
+  async unfinishedWork(app: App): Promise<string[]> {
+    const work = this.#oracle.missingTickets.map((ticket) => `${ticket} has not arrived`)
+    work.push(...[...this.#busy].map((id) => `the sender of ${id} still waits`))
+    for (const workflow of [...TARGETS, 'relay', 'fanout']) {
+      for await (const { id, status } of app.listRuns({ workflow })) {
+        if (status !== 'running' && status !== 'stuck') continue
+        const { steps, version } = await app.getRun(workflow, id).describe()
+        const errors = steps.flatMap(({ error }) => error ?? [])
+        work.push(`${workflow}/${id} is ${status} on version ${version} [${errors}]`)
+      }
+    }
+    return work
+  }
+
+  #startSenders(deps: SenderDeps): void {
+    const random = this.#random
+    for (let index = 0; index < ENDLESS_RUNS; index++) {
+      const endless = { id: `endless-${index}`, target: 'subscription', path: 'an endless run' } as const
+      this.#startSender(deps, { ...endless, delayMs: index * 300 }, (sender) => sender.start({ months: null }))
+    }
+    for (const [path, { targets, take }] of this.#paths) {
+      const isScheduled = path === 'a start by a schedule'
+      const id = isScheduled ? 'scheduled' : path.replaceAll(' ', '-')
+      const target = isScheduled ? this.#scheduledTarget : random.pick(targets)
+      this.#startSender(deps, { id, target, path, delayMs: random.between(0, this.#world.plan.store.healedMs) }, take)
+    }
+  }
+
+  #startSender(
+    deps: SenderDeps,
+    { id, target, path, delayMs }: { id: string; target: Target; path: string; delayMs: number },
+    take: (sender: Sender) => Promise<unknown>,
+  ): void {
+    const send = async () => {
+      await this.#world.sleep(delayMs)
+      await take(new Sender(deps, { id, target })).catch((cause) => {
+        throw new Error(`${path} to ${target} has failed: ${cause.code} ${cause.details ?? cause.message}`, { cause })
+      })
+      this.#busy.delete(id)
+    }
+    this.#oracle.expectArrival(id, path)
+    this.#busy.add(id)
+    this.#world.spawn(send())
+  }
+}
