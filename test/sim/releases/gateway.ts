@@ -51,6 +51,7 @@ export class Gateway {
     const transport: Transport = {
       request: new Request(`http://localhost${target}`, { method, headers }),
       native: undefined,
+      outgoing: undefined,
       hops: { peer: '127.0.0.1', forwardedFor: undefined },
       closed: new Promise((resolve) => {
         onEnd = resolve
