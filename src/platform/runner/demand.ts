@@ -18,6 +18,8 @@ export const GRACE_MS_MAX = 15 * 60_000
 export const UTILIZATION_TARGET = 0.7
 /** A host should have room for the pages of another that fails. */
 export const FULLNESS_TARGET = 0.5
+/** The queued tasks of hosts whose event loops are less busy than this wait for slots or memory, and not for a core. */
+const CPU_BOUND_UTILIZATION = 0.5
 const OVERLOAD_MS = 10_000
 const SCALE_OUT_INTERVAL_MS = 5_000
 const SURPLUS_MS = 60_000
@@ -115,6 +117,17 @@ function hostsForPages({ loads }: Situation): number {
   return Math.ceil(total / FULLNESS_TARGET)
 }
 
+/** Returns how many hosts the backlogs of tasks ask for. Only the tasks that compute would gain nothing without a core. */
+function hostsForTasks(situation: Situation): { computing: number; waiting: number } {
+  const isHostBusy = [...situation.loads.values()].some(({ utilization }) => utilization >= CPU_BOUND_UTILIZATION)
+  const hosts = { computing: 0, waiting: 0 }
+  for (const { id, concurrency, isIsolated } of situation.manifest.tasks) {
+    const kind = isHostBusy || isIsolated ? 'computing' : 'waiting'
+    hosts[kind] = Math.max(hosts[kind], Math.ceil(backlogOf(situation, id) / concurrency))
+  }
+  return hosts
+}
+
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
 export class Autoscaler {
   /** How many more hosts the app's load asks for, but would find no idle core. */
@@ -124,7 +137,7 @@ export class Autoscaler {
   #overloadSince: number | null = null
   #surplusSince: number | null = null
 
-  /** `hostsThatFit` is how many more hosts would find an idle core. Any further one would only slow the others down. */
+  /** `hostsThatFit` is how many more hosts would find an idle core. It limits only those that are wanted for CPU time. */
   update(situation: Situation, hostsThatFit = Number.POSITIVE_INFINITY): number {
     const { nowMs, plan, manifest, loads } = situation
     const { minHosts, maxHosts } = manifest.settings
@@ -135,13 +148,13 @@ export class Autoscaler {
     this.#overloadSince = forUtilization > hosts.length ? (this.#overloadSince ?? nowMs) : null
     const staysOverloaded = nowMs - (this.#overloadSince ?? nowMs) >= OVERLOAD_MS
     let target = clamp(this.#target ?? hosts.length)
-    const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
+    const forTasks = hostsForTasks(situation)
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
-    const forLoad = Math.max(...forTasks, staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target))
-    const forOtherReasons = Math.max(hostsForPages(situation), pinned)
+    const forCpu = Math.max(forTasks.computing, staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target))
+    const forOtherReasons = Math.max(forTasks.waiting, hostsForPages(situation), pinned)
     const withCores = Math.max(target, hosts.length + hostsThatFit)
-    const needed = clamp(Math.max(Math.min(forLoad, withCores), forOtherReasons))
-    this.hostsWithoutCore = Math.max(0, clamp(forLoad) - needed)
+    const needed = clamp(Math.max(Math.min(forCpu, withCores), forOtherReasons))
+    this.hostsWithoutCore = Math.max(0, clamp(forCpu) - needed)
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
     if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {
       // An app can have more hosts than its load needs, because of `hostsForFailover`.

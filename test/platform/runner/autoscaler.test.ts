@@ -10,7 +10,9 @@ const manifest = manifestOf([task('work', { concurrencyPerHost: 10 }, () => {})]
 /** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
 function scale(
   loadAt: (second: number) => { queued?: number; cores?: number; fullness?: number },
+  { hostsThatFit = Number.POSITIVE_INFINITY, isolated = false } = {},
 ): Record<number, number> {
+  const manifest = manifestOf([task('work', { concurrencyPerHost: 10, isolated }, () => {})], settings)
   const autoscaler = new Autoscaler()
   const changes: Record<number, number> = {}
   for (let second = 0, count = 1; second < 300; second++) {
@@ -28,16 +30,19 @@ function scale(
       hosts.map(({ id }) => [id, { ...load, fullness: fullness / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
     )
     const plan = { ...EMPTY_PLAN, hosts }
-    const next = autoscaler.update({
-      nowMs: second * 1_000,
-      plan,
-      release: 1,
-      manifest,
-      providers: new Map(),
-      loads,
-      wokenAt: 0,
-      predecessorUsedAt: 0,
-    })
+    const next = autoscaler.update(
+      {
+        nowMs: second * 1_000,
+        plan,
+        release: 1,
+        manifest,
+        providers: new Map(),
+        loads,
+        wokenAt: 0,
+        predecessorUsedAt: 0,
+      },
+      hostsThatFit,
+    )
     if (next !== count) changes[second] = count = next
   }
   return changes
@@ -64,6 +69,21 @@ describe('the autoscaler', () => {
 
   it('keeps its hosts at most half full of pages', () => {
     expect(scale((second) => ({ fullness: second < 20 ? 1.25 : 0.6 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
+  })
+
+  it.each([
+    ['high utilization', { cores: 2 }, false],
+    ['the backlog of a busy host', { queued: 20, cores: 0.6 }, false],
+    ['a backlog of isolated tasks', { queued: 20 }, true],
+  ])('adds no host for %s without an idle core', (_, load, isolated) => {
+    expect(scale(() => load, { hostsThatFit: 0, isolated })).toEqual({})
+  })
+
+  it.each([
+    ['tasks that only wait for a slot', { queued: 20, cores: 0.1 }],
+    ['pages', { fullness: 0.9, cores: 1 }],
+  ])('adds a host for %s even without an idle core', (_, load) => {
+    expect(scale(() => load, { hostsThatFit: 0 })).toEqual({ 0: 2 })
   })
 
   it('ignores short peaks of utilization', () => {

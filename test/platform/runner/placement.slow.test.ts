@@ -34,7 +34,8 @@ it('scales in without stopping a host whose task may outlast the grace period', 
         return sleep(ms)
       }),
     ]
-    await platform.deploy({ settings: SETTINGS, load })
+    // If the first host were already going to sleep, both long tasks could end up on the same host.
+    await platform.deploy({ settings: { ...SETTINGS, idleTimeoutMs: 300_000 }, load })
     const app = await platform.addCaller()
     for (const ms of [15_000, 15_000, 15_000, 3_600_000, 3_600_000]) await app.start('render', ms)
     await platform.sleep(140_000)
@@ -58,7 +59,7 @@ it('places no host in the memory that isolated tasks are using', () =>
     { memoryMb: 10_000 },
   ))
 
-describe('with a backlog', () => {
+describe('with a backlog on busy hosts', () => {
   const busy = {
     settings: { ...SETTINGS, maxHosts: 3, idleTimeoutMs: 300_000 },
     load: ({ sleep }: Runtime) => [fn('work', { shards: 1, concurrencyPerHost: 1 }, () => sleep(50_000))],
@@ -71,6 +72,7 @@ describe('with a backlog', () => {
 
   it('adds no host until the machine has an idle core, but reports the demand', () =>
     withRunner(async (platform, machine) => {
+      machine.utilization = 0.6
       machine.idleCores = 0.2
       await platform.deploy(busy)
       await startBacklog(platform)
@@ -82,6 +84,7 @@ describe('with a backlog', () => {
   it('adds a host on the machine that has an idle core, although another has more memory', () =>
     withRunner(
       async (platform, machine) => {
+        machine.utilization = 0.6
         machine.idleCores = 0
         const idle = await platform.addMachine({ memoryMb: 2_000 })
         idle.idleCores = 2
@@ -92,6 +95,18 @@ describe('with a backlog', () => {
       { memoryMb: 10_000 },
     ))
 })
+
+it('needs no idle core for a first host, a deploy, or the tasks of an earlier release', () =>
+  withRunner(async (platform, machine) => {
+    machine.idleCores = 0
+    machine.utilization = 1
+    const model = new Model(platform.cluster)
+    await platform.deploy(model.program({ minHosts: 1 }))
+    const run = await (await platform.addCaller()).start('approval')
+    await platform.deploy(model.program({ minHosts: 1, taskVersion: 2 }))
+    await run.signal('go')
+    expect(await run.result({ timeout: '1m' })).toBe(1)
+  }))
 
 describe('when memory is short', () => {
   it('an app that has scaled out makes room for one that has work and no host', () =>

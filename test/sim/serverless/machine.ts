@@ -85,6 +85,8 @@ export class Machine implements Processes {
   readonly migrations = { started: 0, running: 0 }
   /** What the runner measures. By default it cannot tell. */
   idleCores: number | undefined
+  /** What its hosts report about their event loops. */
+  utilization = 0
   /** Called before each use of the store by the runner. See `intercept`. */
   beforeCall: Parameters<typeof intercept>[1] = () => {}
   /** The endpoint of the node on this machine, if it has one. */
@@ -260,7 +262,7 @@ export class Child implements HostProcess {
     this.onReady()
     this.#emit(() => this.#events.onReady(tasks === null ? `${app}:${id}` : null))
     while (!this.#hasExited) {
-      const load = { ...this.host.sampleLoad(), utilization: 0 }
+      const load = { ...this.host.sampleLoad(), utilization: this.machine.utilization }
       this.#emit(() => this.#events.onLoad(load))
       await this.#sleep(1_000)
     }
