@@ -2,10 +2,12 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { entity, expose } from '../../../../src/app/index.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
+import { isFullVolume } from '../../../support/volume.js'
 import { COUNTER, idsUpTo, LoadWorld, type Visit } from './fixtures.js'
 
 const WORK_MS = 50
-const PAYMENTS = 500
+const PAYMENT_MS = WORK_MS / 10
+const SURGE_MS = (500 * WORK_MS) / 3
 
 /** A hold expires unless its payment confirms it within ten seconds. A confirmation costs far more than a payment. */
 function defineShop(spend: (ms: number) => void) {
@@ -24,7 +26,7 @@ function defineShop(spend: (ms: number) => void) {
     schemas: { pay: [z.string()], remindAll: [z.array(z.string())] },
     commands: {
       pay(ctx, hold: string) {
-        spend(WORK_MS / 10)
+        spend(PAYMENT_MS)
         ctx.send(Hold, hold).confirm(ctx.nowMs)
       },
       remindAll(ctx, holds: string[]) {
@@ -70,25 +72,31 @@ function slowOrFailed(visits: Visit[]): Visit[] {
   return visits.filter(({ code, latencyMs }) => code !== 'OK' || latencyMs > 20 * WORK_MS)
 }
 
-it.each([
+const SURGES = [
   ['many payments', 'one host'],
   ['many payments', 'two hosts'],
+  ['one sender and one receiver', 'one host'],
+] as const
+const FURTHER_SURGES = [
   ['one user', 'one host'],
   ['one receiver', 'one host'],
   ['one sender', 'one host'],
-  ['one sender and one receiver', 'one host'],
   ["the app's own route", 'one host'],
-] as const)('confirms every answered payment before its hold expires, in a surge with %s on %s', (way, layout) =>
-  new LoadWorld(WORK_MS).run(async (world) => {
-    const { ways, tally } = await openShop(world, layout)
-    const visits = await world.offer(3, ways[way], world.after((PAYMENTS * WORK_MS) / 3))
-    await world.cluster.clock.sleep('10s')
-    const answers = visits.filter(({ code }) => code === 'OK').length
-    expect(tally.lagMsMax).toBeLessThan(6_000)
-    expect(tally.confirmed).toBeGreaterThanOrEqual(answers)
-    expect(answers).toBeGreaterThan((0.8 * PAYMENTS) / 3)
-    expect(slowOrFailed(await world.offer(0.3, ways[way], world.after(1_000)))).toEqual([])
-  }),
+] as const
+
+it.each([...SURGES, ...(isFullVolume ? FURTHER_SURGES : [])])(
+  'confirms every answered payment before its hold expires, in a surge with %s on %s',
+  (way, layout) =>
+    new LoadWorld(WORK_MS).run(async (world) => {
+      const { ways, tally } = await openShop(world, layout)
+      const visits = await world.offer(3, ways[way], world.after(SURGE_MS))
+      await world.cluster.clock.sleep('10s')
+      const answers = visits.filter(({ code }) => code === 'OK').length
+      expect(tally.lagMsMax).toBeLessThan(6_000)
+      expect(tally.confirmed).toBeGreaterThanOrEqual(answers)
+      expect(answers).toBeGreaterThan((0.8 * SURGE_MS) / (PAYMENT_MS + WORK_MS))
+      expect(slowOrFailed(await world.offer(0.3, ways[way], world.after(1_000)))).toEqual([])
+    }),
 )
 
 it('refuses no sender because its receivers are down', () =>
