@@ -1,6 +1,7 @@
 import type { Clock } from '../../../common/base/ports.js'
 import type { VisitorWait } from '../../model/entity/calls/visitor.js'
 import { Fifo } from './fifo.js'
+import { StartPacer } from './start-pacer.js'
 import { WorkQueue } from './work-queue.js'
 
 /** Work counts as awaited for at most this long. What takes longer is background work, whoever waits for it. */
@@ -49,6 +50,7 @@ export class AwaitedWork {
   /** How long the wait whose work was taken last had been in the queue. */
   lastDelayMs = 0
   readonly #clock: Clock
+  readonly #pacer: StartPacer
   /** Both maps are roughly in the order in which their entries expire. */
   readonly #waitsById = new Map<string, Wait>()
   readonly #waitsBySubject = new Map<string, Wait>()
@@ -59,6 +61,7 @@ export class AwaitedWork {
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.#pacer = new StartPacer(clock)
   }
 
   /** Whether so many clients have work queued that no new request should begin. */
@@ -70,6 +73,18 @@ export class AwaitedWork {
 
   /** Whether a client has so many waits queued that none of its own requests should begin. */
   readonly isCrowdedBy = (client: string): boolean => this.queue.sizeOf(client) >= CROWD
+
+  /** Returns false if the start of a run has to be refused. A request is asked only once, so that its batch completes. */
+  maybeAdmitStart(awaitedBy: VisitorWait): boolean {
+    const isAdmitted = this.#waitsById.has(awaitedBy.id) || this.#pacer.maybeAdmit()
+    if (isAdmitted) this.#waitFor(awaitedBy)
+    return isAdmitted
+  }
+
+  /** Records how long the work that was taken last has run. */
+  recordWork(elapsedMs: number): void {
+    if (this.isCrowded) this.#pacer.recordCrowdedWork(elapsedMs)
+  }
 
   /** Charges a subject's work to a wait from now on, including what is already queued. Returns false if it already was. */
   add(subject: WorkSubject, awaitedBy: VisitorWait): boolean {
