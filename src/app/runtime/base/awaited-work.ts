@@ -83,7 +83,7 @@ export class AwaitedWork {
 
   /** Records how long the work that was taken last has run. */
   recordWork(elapsedMs: number): void {
-    if (this.isCrowded) this.#pacer.recordCrowdedWork(elapsedMs)
+    this.#pacer.recordWork(elapsedMs, { isCrowded: this.isCrowded })
   }
 
   /** Charges a subject's work to a wait from now on, including what is already queued. Returns false if it already was. */

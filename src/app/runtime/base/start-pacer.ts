@@ -18,7 +18,7 @@ export class StartPacer {
   readonly #clock: Clock
   /** These two sums decay exponentially. */
   #starts = 0
-  #crowdedWorkMs = 0
+  #workMs = 0
   /** The level of the bucket. */
   #admittedMs = 0
   #updatedMs: number
@@ -29,11 +29,11 @@ export class StartPacer {
     this.#updatedMs = clock.monotonicMs()
   }
 
-  /** Records awaited work that has run while many clients waited. One client's batch says nothing about the cost of a run. */
-  recordCrowdedWork(elapsedMs: number): void {
+  /** Records awaited work that has run. It takes no more than all of the time, so a steady rate of starts is always admitted. */
+  recordWork(elapsedMs: number, { isCrowded }: { isCrowded: boolean }): void {
     this.#update()
-    this.#crowdedWorkMs += elapsedMs
-    this.#surgeUntilMs = this.#updatedMs + AVERAGE_MS
+    this.#workMs += elapsedMs
+    if (isCrowded) this.#surgeUntilMs = this.#updatedMs + AVERAGE_MS
   }
 
   /** Counts a start, unless it has to be refused. */
@@ -42,7 +42,7 @@ export class StartPacer {
     if (this.#admittedMs >= ADMITTED_MS_MAX) return false
     this.#starts++
     const isSurge = this.#updatedMs < this.#surgeUntilMs
-    if (isSurge) this.#admittedMs += Math.min(this.#crowdedWorkMs / this.#starts, COST_MS_MAX)
+    if (isSurge) this.#admittedMs += Math.min(this.#workMs / this.#starts, COST_MS_MAX)
     return true
   }
 
@@ -51,7 +51,7 @@ export class StartPacer {
     const elapsedMs = nowMs - this.#updatedMs
     const decay = Math.exp(-elapsedMs / AVERAGE_MS)
     this.#starts *= decay
-    this.#crowdedWorkMs *= decay
+    this.#workMs *= decay
     this.#admittedMs = Math.max(0, this.#admittedMs - elapsedMs)
     this.#updatedMs = nowMs
   }
