@@ -1,11 +1,11 @@
 import type { Clock } from '../../../common/base/ports.js'
 
 /** A start is refused if the runs that were admitted before it are expected to need this much more time. */
-export const ADMITTED_MS_MAX = 1_000
+export const ADMITTED_MS_MAX = 500
 /** The time constant of the averages. A surge is over once the host has not been crowded for this long. */
 const AVERAGE_MS = 2_000
 /** The crowd may be that of other work, such as messages. So eight starts in each second are admitted in any case. */
-const COST_MS_MAX = ADMITTED_MS_MAX / 8
+const COST_MS_MAX = 1_000 / 8
 
 /**
  * In a surge, limits the starts of awaited runs to the rate at which the host can finish them (decision 0270).
