@@ -41,6 +41,7 @@ const STATE_PER_COPY = {
   ],
   "only the client's copy takes its locks": ['deniedQueues', 'queuesByClient'],
   "only the listener's copy serves its calls": ['principals'],
+  "only the app's copy serves its HTTP requests": ['currentRequest', 'waitingCounts'],
   "a deployed bundle imports the runner's copy": ['onTaskDefined'],
 }
 
@@ -75,6 +76,7 @@ const PRIVATE_ACCESS = {
     'src/app/model/entity/context.ts',
     'src/app/model/entity/isolation/draft-array.ts',
     'src/app/runtime/caller/handle.ts',
+    'src/app/runtime/caller/visitor-request.ts',
     'src/app/runtime/worker/task-job.ts',
     'src/app/runtime/worker/functions/step-promise.ts',
   ],

@@ -4,7 +4,7 @@ import type { VisitorWait } from '../../model/entity/calls/visitor.js'
 import { AWAITED_MS } from '../base/awaited-work.js'
 
 /** The request of one of the app's own routes. Holdfast's routes pass theirs explicitly, which is cheaper. */
-const current = new AsyncLocalStorage<VisitorRequest>()
+const currentRequest = new AsyncLocalStorage<VisitorRequest>()
 
 interface RequestLifetime {
   /** Aborts when the request has been answered, or its client has gone. */
@@ -29,7 +29,7 @@ export class VisitorRequest {
 
   /** Returns the request of the route whose code is running, if there is one. */
   static current(): VisitorRequest | undefined {
-    const request = current.getStore()
+    const request = currentRequest.getStore()
     return request === undefined || request.#lifetime.isAnswered?.() ? undefined : request
   }
 
@@ -44,7 +44,7 @@ export class VisitorRequest {
 
   /** Makes this the current request for `action`, and for all the asynchronous work that it starts. */
   run<T>(action: () => T): T {
-    return current.run(this, action)
+    return currentRequest.run(this, action)
   }
 
   /** Returns the one wait that all runs of the request share, or undefined once it has lasted too long. */

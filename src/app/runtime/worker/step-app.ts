@@ -1,10 +1,9 @@
 import type { App } from '../../model/app-types.js'
 import type { VisitorWait } from '../../model/entity/calls/visitor.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
-import type { AnyHandleOptions } from '../caller/handle.js'
 
 interface InternalHandle {
-  withOptions(options: Pick<AnyHandleOptions, 'stepKeys' | 'awaitedBy'>): unknown
+  withOptions(options: { stepKeys: StepKeys; awaitedBy: VisitorWait | undefined }): unknown
 }
 
 interface InternalApp {

@@ -61,7 +61,7 @@ it.each<[string, unknown[], boolean]>([
 })
 
 it('the memory for view arguments is bounded, even after their watchers have left', () =>
-  scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
+  scenario({ limits: { watchedViewBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {
       const list = app.entity('list', String(id)).withOptions({ timeout: 500 })
       return take(1, list.watch(['items', 'x'.repeat(6_000)]))
