@@ -152,7 +152,9 @@ export class Autoscaler {
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
     const forCpu = Math.max(forTasks.computing, staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target))
     const forOtherReasons = Math.max(forTasks.waiting, hostsForPages(situation), pinned)
-    const withCores = Math.max(target, hosts.length + hostsThatFit)
+    // A rollout runs new hosts beside the old ones for a while, which shows nothing about the cores that there are.
+    const current = hosts.filter(({ generation }) => generation === plan.generation)
+    const withCores = Math.max(target, current.length + hostsThatFit)
     const needed = clamp(Math.max(Math.min(forCpu, withCores), forOtherReasons))
     this.hostsWithoutCore = Math.max(0, clamp(forCpu) - needed)
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null

@@ -81,6 +81,16 @@ describe('with a backlog on busy hosts', () => {
       await platform.until('it has scaled out', () => platform.children(APP).length === 3)
     }))
 
+  it('keeps no extra host after a deploy on a machine without an idle core', () =>
+    withRunner(async (platform, machine) => {
+      machine.idleCores = 0
+      await platform.deploy(busy)
+      await startBacklog(platform)
+      await platform.deploy({ ...busy })
+      await platform.sleep(20_000)
+      expect((await machine.started).demand()).toMatchObject([{ unplacedHosts: 2 }])
+    }))
+
   it('adds a host on the machine that has an idle core, although another has more memory', () =>
     withRunner(
       async (platform, machine) => {
