@@ -3,11 +3,13 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { entity, limit, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { MEMORY_COSTS } from '../../../../src/app/runtime/base/memory-costs.js'
 import { Shard } from '../../../../src/app/runtime/owner/shard.js'
+import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { upTo } from '../entities/fixtures.js'
 import { PRODUCTION, type Scenario, Wallet, withHost } from '../workflows/fixtures.js'
 
 const KiB = 1024
 const ONE_SHARD = { shards: 1 }
+const STATELESS = { ...ONE_SHARD, initialState: () => ({}), events: {} }
 const timeout = '1h'
 
 /** Returns a function that lists the shards which hosts own. */
@@ -152,6 +154,57 @@ describe('entities', () => {
       expect((await start).id).toBe('late')
     }
     return withHost([Wallet, reminder], body, options)
+  })
+
+  it('a checkout is served while an entity starts more runs than fit into the host', () => {
+    const checkout = workflow('checkout', ONE_SHARD, (ctx) => ctx.step('pay', () => 'paid'))
+    let spend = (_ms: number) => {}
+    // Choosing the limit is part of a start, and so gives it a cost.
+    const limit = () => {
+      spend(50)
+      return []
+    }
+    const mail = workflow('mail', { ...ONE_SHARD, limit }, (ctx) => ctx.sleep('wait', '30d'))
+    const Mailing = entity('mailing', STATELESS, {
+      commands: {
+        send(ctx) {
+          for (const n of upTo(150)) ctx.send(mail, `m${n}`).start()
+        },
+      },
+    })
+    const body = async ({ app, cluster, hosts }: Scenario) => {
+      spend = (ms) => (hosts[0] as SimHost).process.spend(ms)
+      await app.entity(Mailing, 'news').send()
+      await cluster.clock.sleep('500ms')
+      const startMs = cluster.clock.nowMs()
+      expect(await app.invoke(checkout)).toBe('paid')
+      expect(cluster.clock.nowMs() - startMs).toBeLessThan(2_000)
+      await cluster.clock.sleep('20s')
+      expect((await app.getRun(mail, 'm149').describe()).status).toBe('running')
+    }
+    return withHost([Mailing, mail, checkout], body, { ...PRODUCTION, limits: { ...limits, outboxWindowMax: 4 } })
+  })
+
+  it('receivers that get a steady stream of messages do not keep the others out of the window', () => {
+    const received = new Set<string>()
+    const Member = entity('member', STATELESS, { commands: { take: (ctx) => void received.add(ctx.id) } })
+    const Room = entity('room', STATELESS, {
+      commands: {
+        say(ctx) {
+          for (const n of upTo(6)) ctx.send(Member, `m${n}`).take()
+        },
+      },
+    })
+    const body = async ({ app, cluster }: Scenario) => {
+      const calls = []
+      for (const _ of upTo(300)) {
+        calls.push(app.entity(Room, 'r').say())
+        await cluster.clock.sleep(1)
+      }
+      expect(received.size).toBe(6)
+      await Promise.all(calls)
+    }
+    return withHost([Room, Member], body, { limits: { outboxWindowMax: 2 } })
   })
 
   it('a host that is full of watched entities refuses to have more watched, but serves calls', () => {
