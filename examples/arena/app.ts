@@ -15,7 +15,7 @@ export default defineApp({
   permissions: ['read:["arena",*]', 'write:["arena",*]'],
   // Pages cannot call anything else, so only a match can award points. `authenticate` has refused whoever is not logged in.
   expose: [
-    expose(Lobby, { commands: ['play', 'cancel'], views: ['hall'], authorize: ({ id }) => id === 'main' }),
+    expose(Lobby, { commands: ['play', 'cancel'], views: ['hall', 'seat'], authorize: ({ id }) => id === 'main' }),
     // Spectators are welcome. A match ignores the input of anybody who is not one of its players.
     expose(Match, { views: ['board'], live: { views: ['sight'], input: true }, authorize: 'everybody' }),
     expose(Player, { views: ['totals'], authorize: ({ caller, id }) => caller === id }),

@@ -12,14 +12,14 @@ describe('the lobby', () => {
     lobby.as('bob').play()
     lobby.advance('4s')
     expect(lobby.messages).toEqual([{ type: 'match', to: '1', name: 'open', args: [['ann', 'bob']] }])
-    expect(lobby.as('ann').query('hall').match).toBe('1')
+    expect(lobby.as('ann').query('seat').match).toBe('1')
   })
 
   it('starts a full match at once, and queues the next player', () => {
     const lobby = testEntity(Lobby, 'main')
     for (const name of 'abcdefg') lobby.as(name).play()
     expect(lobby.messages).toMatchObject([{ args: [[...'abcdef']] }])
-    expect(lobby.as('g').query('hall').queue).toMatchObject({ players: 1 })
+    expect(lobby.as('g').query('seat').queue).toMatchObject({ players: 1 })
   })
 
   it('starts no match for a player who has closed the page', () => {

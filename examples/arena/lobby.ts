@@ -58,10 +58,13 @@ export const Lobby = entity(
       },
     },
     views: {
-      hall: {
-        perCaller: ({ state: { online, queue, startsAtMs, playing }, caller }) => ({
-          online: [...online].slice(-50).map((name) => ({ name, isPlaying: playing.has(name) })),
-          onlineCount: online.size,
+      // A plain view runs once for each change, but a `perCaller` view runs for each player. So only `seat` is one.
+      hall: ({ online, playing }) => ({
+        online: [...online].slice(-50).map((name) => ({ name, isPlaying: playing.has(name) })),
+        onlineCount: online.size,
+      }),
+      seat: {
+        perCaller: ({ state: { queue, startsAtMs, playing }, caller }) => ({
           queue: queue.has(caller!) ? { players: queue.size, seats: SEATS, startsAtMs } : null,
           match: playing.get(caller!) ?? null,
         }),

@@ -9,8 +9,8 @@ const STALL_MS = 1_000
 const $ = (id) => document.getElementById(id)
 const client = connect('/')
 const lobby = client.entity('lobby', 'main')
-/** The lobby's latest view. */
-let hall = null
+/** The player's place in the queue or in a match, as the lobby has last sent it. */
+let seat = null
 /** The match on the screen, which stays there with its results until the player leaves. */
 let current = null
 let stopTotals = () => {}
@@ -33,12 +33,15 @@ function closeMatch() {
   current = null
 }
 
-function drawHall(next) {
-  hall = next
-  if (hall.match !== null && hall.match !== current?.id) openMatch(hall.match)
-  $('play').hidden = hall.queue !== null
-  $('waiting').hidden = hall.queue === null
-  $('again').disabled = hall.match !== null
+function drawSeat(next) {
+  seat = next
+  if (seat.match !== null && seat.match !== current?.id) openMatch(seat.match)
+  $('play').hidden = seat.queue !== null
+  $('waiting').hidden = seat.queue === null
+  $('again').disabled = seat.match !== null
+}
+
+function drawHall(hall) {
   $('count').textContent = hall.onlineCount
   $('online').replaceChildren(...hall.online.map(({ name, isPlaying }) => row(name, isPlaying ? 'playing' : '')))
 }
@@ -71,12 +74,12 @@ function drawFrame(frameMs) {
   const { board, scene } = current ?? {}
   const isRefused = client.status === 'refused'
   $('login').hidden = !isRefused
-  $('lobby').hidden = isRefused || hall === null || Boolean(board)
+  $('lobby').hidden = isRefused || seat === null || Boolean(board)
   $('match').hidden = !board
   const isStalled = board?.phase === 'playing' && frameMs - scene.updatedMs > STALL_MS
-  $('reconnecting').hidden = !isStalled && !(client.status === 'connecting' && hall !== null)
-  if (hall?.queue) {
-    const { players, seats, startsAtMs } = hall.queue
+  $('reconnecting').hidden = !isStalled && !(client.status === 'connecting' && seat !== null)
+  if (seat?.queue) {
+    const { players, seats, startsAtMs } = seat.queue
     $('queue').textContent = `${players} of ${seats} players. Bots fill in after ${secondsUntil(startsAtMs)} s.`
   }
   if (!board) return
@@ -140,10 +143,11 @@ client.onStatus((status) => {
     stopTotals = client.entity('player', client.caller).watch('totals', drawTotals, { onError })
   } else if (status === 'refused') {
     closeMatch()
-    hall = null
+    seat = null
   }
 })
 // Watching the lobby is what makes a player present in it.
+lobby.watch('seat', drawSeat, { onError })
 lobby.watch('hall', drawHall, { onError })
 client.lists('player').watch('top', drawTop, { onError })
 requestAnimationFrame(drawFrame)

@@ -90,7 +90,7 @@ const TEMPLATES_AND_EXAMPLES: ExposingApp[] = [
     inputs: { 'match.input': { x: 1, y: 0, dashes: 0 } },
     open: [
       {
-        operations: ['lobby.call.play', 'lobby.call.cancel', 'lobby.query.hall'],
+        operations: ['lobby.call.play', 'lobby.call.cancel', 'lobby.query.hall', 'lobby.query.seat'],
         to: USERS,
         reason: 'All players share one lobby, whose commands concern only their caller.',
       },
