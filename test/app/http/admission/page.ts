@@ -18,4 +18,10 @@ export class Page {
     const onError = ({ message }: Error) => this.errors.add(message)
     return this.client.entity(type, id).watch(view as string, () => this.served.add(number), { onError })
   }
+
+  watchList(type: string, list: string): () => void {
+    const number = this.#watches++
+    const onError = ({ message }: Error) => this.errors.add(message)
+    return this.client.lists(type).watch(list, () => this.served.add(number), { onError })
+  }
 }
