@@ -17,6 +17,7 @@ import {
   type Failure,
   type HostReply,
   type HostRequest,
+  isLongPoll,
   requestBytes,
   SHED,
   shedError,
@@ -36,6 +37,12 @@ const CANCELLATION_TIMEOUT_MS = 600_000
 const PARTIAL_REPLIES_MAX = 5
 /** No entity has this command, so a host of any release commits a failure under the id of the call. */
 const CANCELLATION = { name: ':cancel', args: new Uint8Array(encode([])) }
+
+/** The outstanding requests of one kind. */
+interface Tally {
+  count: number
+  bytes: number
+}
 
 /** Tracks one call or query across all its attempts, until it completes or times out. */
 export class PendingRequest extends WheelTimer {
@@ -147,9 +154,10 @@ export class RequestTracker {
   readonly #queues = new Map<string, CallQueue>()
   readonly #shedRetries = new Set<() => void>()
   #readyQueues: CallQueue[] = []
-  #count = 0
-  #bytes = 0
-  #waits = 0
+  /** Each kind has limits of its own. Polls and waits may last for days, and must leave room for the calls that end them. */
+  readonly #calls: Tally = { count: 0, bytes: 0 }
+  readonly #polls: Tally = { count: 0, bytes: 0 }
+  readonly #waits: Tally = { count: 0, bytes: 0 }
   #onDrained: (() => void) | null = null
 
   constructor(ports: AppPorts, router: Router) {
@@ -168,7 +176,7 @@ export class RequestTracker {
     const { user, tracer } = this.#ports
     const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
     const call = withTraceparent(scoped, tracer?.activeTraceparent())
-    const pending = this.#admit(callBytes(call), timeoutMs)
+    const pending = this.#admit(this.#calls, callBytes(call), timeoutMs)
     if (pending.isDone) return pending.promise
     // For a visitor's call, the transport knows better.
     pending.mayBeRetry = mayBeRetry && call.visitor === undefined
@@ -193,7 +201,7 @@ export class RequestTracker {
 
   /** Sends an idempotent request. Its promise resolves with the value of the outcome, or with the reply to a poll. */
   query(request: HostRequest, timeoutMs: number | null): PendingRequest {
-    const pending = this.#admit(requestBytes(request), timeoutMs)
+    const pending = this.#admit(isLongPoll(request) ? this.#polls : this.#calls, requestBytes(request), timeoutMs)
     const readsState = request.op === 'state' || (request.op === 'query' && !request.isStale)
     const cancellations = readsState ? this.#queues.get(`${request.type}/${request.id}`)?.cancellations : null
     if (cancellations) this.#attemptAfter([...cancellations], request, pending, 0)
@@ -201,20 +209,15 @@ export class RequestTracker {
     return pending
   }
 
-  /**
-   * Like `query`, for a wait that may have no timeout. Waits have a limit of their own, so that they always leave room for
-   * the calls that would end them.
-   */
+  /** Like `query`, for a wait that may have no timeout. */
   wait(request: WaitRequest, timeoutMs: number | null): PendingRequest {
     expectNoTransaction()
-    if (this.#ports.limits.exceeds('watchersMax', this.#waits + 1)) {
-      const message = `this process already has ${this.#waits} waits for runs; await fewer at once. The run continues`
+    if (this.#ports.limits.exceeds('watchersMax', this.#waits.count + 1)) {
+      const message = `this process already has ${this.#waits.count} waits for runs; await fewer at once. The run continues`
       throw new HoldfastError('OVERLOADED', message, { mayHaveBeenApplied: false })
     }
-    const pending = this.query(request, timeoutMs)
-    const onEnd = () => this.#waits--
-    this.#waits++
-    pending.promise.then(onEnd, onEnd)
+    const pending = this.#admit(this.#waits, requestBytes(request), timeoutMs)
+    this.#attempt(request, pending, 0)
     return pending
   }
 
@@ -238,13 +241,13 @@ export class RequestTracker {
   /**
    * Counts a new request and starts its timeout. If the app is closed or overloaded, the request has already failed.
    */
-  #admit(bytes: number, timeoutMs: number | null): PendingRequest {
+  #admit(tally: Tally, bytes: number, timeoutMs: number | null): PendingRequest {
     expectNoTransaction()
     const { clock, limits } = this.#ports
-    const pending = new PendingRequest(bytes, this.#onRequestEnd)
-    const isFull = limits.exceeds('callerCallsMax', this.#count + 1) || limits.exceeds('callerBytesMax', this.#bytes)
-    this.#count++
-    this.#bytes += bytes
+    const pending: PendingRequest = new PendingRequest(bytes, () => this.#onRequestEnd(tally, pending))
+    const isFull = limits.exceeds('callerCallsMax', tally.count + 1) || limits.exceeds('callerBytesMax', tally.bytes)
+    tally.count++
+    tally.bytes += bytes
     if (this.#onDrained !== null) pending.fail({ code: 'CANCELLED', message: 'the app is closed' })
     // A request without a timeout is a follow-up poll of a watcher that has been admitted already.
     else if (timeoutMs === null) return pending
@@ -254,10 +257,14 @@ export class RequestTracker {
     return pending
   }
 
-  readonly #onRequestEnd = (pending: PendingRequest): void => {
+  get #count(): number {
+    return this.#calls.count + this.#polls.count + this.#waits.count
+  }
+
+  #onRequestEnd(tally: Tally, pending: PendingRequest): void {
     this.#wheel.disarm(pending)
-    this.#bytes -= pending.bytes
-    this.#count--
+    tally.bytes -= pending.bytes
+    tally.count--
     if (this.#count === 0) this.#onDrained?.()
   }
 

@@ -34,10 +34,12 @@ export interface HostServices {
   readonly router: Router
   /** Outstanding work summed over all shards of the host, for admission control. */
   readonly load: {
-    /** The size of unanswered requests and uncommitted rows. */
+    /** The size of unanswered requests, apart from long polls, and of uncommitted rows. */
     bytes: number
     /** The number of waiting long polls. */
     watchers: number
+    /** Their size. It is not part of `bytes`, or else they could keep out the calls and reports that they wait for. */
+    pollBytes: number
     /** The size of query results that have not been sent yet. */
     viewBytes: number
     /** The number of store reads in flight. */
