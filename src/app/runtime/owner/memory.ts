@@ -147,8 +147,9 @@ export class MemoryManager {
       // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
       if (isWatched) shard.confirmOwnership(() => {})
     }
-    if (this.bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax) this.isFullOfWatchers = false
-    this.#maybeEvictSoon()
+    // Watchers may have left. Refused watches load nothing, and so would not cause the eviction that notices this.
+    if (this.isFullOfWatchers && !this.#isEvicting) this.#evictOldest()
+    else this.#maybeEvictSoon()
   }
 
   #keepOrPack(): void {
