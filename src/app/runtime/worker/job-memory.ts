@@ -27,6 +27,8 @@ export class JobMemory {
   readonly #limits: AppLimits
   readonly #tasks = new Map<string, TaskMemory>()
   readonly #charges = new Map<object, number>()
+  /** By task, the jobs that wait for room for further steps, oldest first. */
+  readonly #waiting = new Map<string, Map<object, () => void>>()
   readonly #reserveBytes: number
   /** What the tasks take beyond their reserves. */
   #sharedBytes = 0
@@ -67,7 +69,31 @@ export class JobMemory {
     this.#add(task, { bytes: bytes - (before ?? 0), jobs: before === undefined ? 1 : 0 })
   }
 
+  /** Has `resumeWaiting` call `resume` once the task has room, unless the job is released first. */
+  whenRoom(task: string, job: object, resume: () => void): void {
+    const waiting = this.#waiting.get(task) ?? new Map()
+    waiting.set(job, resume)
+    this.#waiting.set(task, waiting)
+  }
+
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
+  /** Resumes waiting jobs for as long as there is room. Each must charge what it takes at once. */
+  resumeWaiting(): void {
+    for (const [task, waiting] of this.#waiting) {
+      for (const [job, resume] of waiting) {
+        if (!this.hasRoomFor(task)) break
+        waiting.delete(job)
+        resume()
+      }
+      if (waiting.size === 0) this.#waiting.delete(task)
+    }
+  }
+
   release(task: string, job: object): void {
+    this.#waiting.get(task)?.delete(job)
     const bytes = this.#charges.get(job)
     if (bytes === undefined) return
     this.#charges.delete(job)
