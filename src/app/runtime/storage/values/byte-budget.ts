@@ -40,9 +40,18 @@ export class ByteBudget {
     })
   }
 
+  /** Whether `reserve` would not have to wait. */
+  hasRoomFor(bytes: number): boolean {
+    return this.#waiters.size === 0 && this.#fits(bytes)
+  }
+
+  #fits(bytes: number): boolean {
+    return this.#usedBytes === 0 || this.#usedBytes + bytes <= this.#bytesMax
+  }
+
   #grant(): void {
     for (const waiter of this.#waiters) {
-      if (this.#usedBytes > 0 && this.#usedBytes + waiter.bytes > this.#bytesMax) return
+      if (!this.#fits(waiter.bytes)) return
       this.#waiters.delete(waiter)
       this.#usedBytes += waiter.bytes
       waiter.grant()

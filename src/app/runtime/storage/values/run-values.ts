@@ -25,6 +25,7 @@ import type { SizedValue } from '../../../model/workflow/state/step.js'
 import type { JobSpec } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'
+import { ArgumentBudget } from './argument-budget.js'
 import { ByteBudget } from './byte-budget.js'
 import { encodedArray, type PendingValue, pendingValue, ValueStorage } from './storage.js'
 import { ValueCache } from './value-cache.js'
@@ -95,7 +96,7 @@ export function toRunValue(
 export class RunValues {
   readonly storage: ValueStorage
   readonly #ports: AppPorts
-  readonly #argumentsBudget: ByteBudget
+  readonly #argumentsBudget: ArgumentBudget
   /** Workflow functions have their own budget. Tasks hold theirs for as long as they run, and would starve them. */
   readonly #functionsBudget: ByteBudget
   readonly #cache: ValueCache
@@ -103,7 +104,7 @@ export class RunValues {
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
     this.storage = new ValueStorage(ports.db, app)
-    this.#argumentsBudget = new ByteBudget(ports.limits.largeArgumentBytesMax)
+    this.#argumentsBudget = new ArgumentBudget(ports.limits.largeArgumentBytesMax)
     this.#functionsBudget = new ByteBudget(ports.limits.largeLoadBytesMax)
     this.#cache = new ValueCache(ports.clock, ports.limits.sharedValueBytesMax)
   }
@@ -121,11 +122,12 @@ export class RunValues {
    *
    * @throws NonRetryableError if a value is gone. The reason of `signal`, or a store error, once that has aborted.
    */
-  async loadArguments(encoded: Uint8Array, scope: ValueKey, signal: AbortSignal) {
+  async loadArguments(job: JobSpec, signal: AbortSignal) {
+    const scope = valueScopeOf(job)
     // Skip the `HAS_REFERENCES` byte.
-    const args = decode<unknown[]>(encoded.subarray(1))
+    const args = decode<unknown[]>(job.args.subarray(1))
     const bytes = referencesIn(args).reduce((sum, { $largeValue }) => sum + $largeValue.bytes, 0)
-    const release = await this.#argumentsBudget.reserve(bytes, signal)
+    const release = await this.#argumentsBudget.reserve(job.task, bytes, signal)
     try {
       const loaded: Uint8Array[] = []
       for (const argument of args) loaded.push(await this.#loadArgument(argument, scope, signal))
