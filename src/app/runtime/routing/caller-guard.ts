@@ -97,6 +97,11 @@ export class CallerGuard {
     const isRepair = verbs.includes('repair')
     const isAudited = isRepair || (isWrite && this.#principal.auditsCalls(this.#directory.app))
     const admitted = { request, isTrusted, isAudited, isRepair }
+    if (request.op === 'query' && !isTrusted) {
+      // The queries of steps skip admission, and are never refused.
+      const { isFromStep: _isFromStep, ...query } = request
+      return { ...admitted, request: query }
+    }
     if (request.op !== 'calls') return admitted
     if (isTrusted) {
       const { user, identity } = this.#principal

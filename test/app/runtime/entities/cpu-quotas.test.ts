@@ -62,3 +62,18 @@ it('a command keeps its quotas if its server lacks the permission host', () => {
   guard.authorizeAndServe({ op: 'calls', type: 'cart', id: 'a', calls }, 1, () => {}, serve)
   expect(serve.mock.lastCall?.[0]).toMatchObject({ calls: [{ visitor }] })
 })
+
+it('a caller without the permission host cannot pass its query off as that of a step, which is never refused', () => {
+  const reader = {
+    user: 'reader',
+    requireApp() {},
+    auditsCalls: () => false,
+    identity: { permissions: () => ({ allowsApp: () => false }) },
+  }
+  const directory = { app: 'shop', entityTypes: new Map([['cart', { category: 'entity' }]]) }
+  const guard = new CallerGuard(reader as never, directory as never, appLimits)
+  const query = { op: 'query', type: 'cart', id: 'a', view: 'total', caller: null, args: NO_ARGUMENTS } as const
+  const serve = vi.fn()
+  guard.authorizeAndServe({ ...query, isStale: false, isFromStep: true }, 1, () => {}, serve)
+  expect(serve.mock.lastCall?.[0]).toEqual({ ...query, isStale: false })
+})
