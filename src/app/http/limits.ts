@@ -2,10 +2,10 @@ const KiB = 1024
 const MiB = 1024 * KiB
 
 /**
- * The resident memory of a watch. It has about 20 KiB of live objects, on its server and on its entity's host together,
+ * The resident memory of a watch. It has up to 19 KiB of live objects, on its server and on its entity's host together,
  * and the heap grows to twice its live objects before it is collected.
  */
-export const WATCH_BYTES = 40 * KiB
+export const WATCH_BYTES = 38 * KiB
 
 /**
  * The HTTP server's limits for itself and for a single request. The limits for each client are in

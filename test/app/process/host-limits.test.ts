@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { hostLimits, MEMORY_SHARES, memoryShareOf } from '../../../src/app/process/host-limits.js'
+import { gatewayLimitsFor, withPageLimits } from '../../../src/app/process/page-limits.js'
 import { withMemoryOptions } from '../../../src/app/runtime/owner/memory.js'
 
 const MiB = 1024 * 1024
@@ -24,6 +25,16 @@ it('a host with twice the budget holds twice as much', () => {
   const [small, large] = [hostLimits(512), hostLimits(864)]
   for (const name of ['activationBytesMax', 'jobBytesMax', 'hostBytesMax', 'largeArgumentBytesMax'] as const)
     expect(large[name] / small[name]).toBeCloseTo(2)
+})
+
+it.each([
+  [512, 1],
+  [864, 2],
+])('the limits on pages and long polls with %i MiB follow the same budget', (memoryMb, budgets) => {
+  const { watchesMax, streamsMax, reservedWatches } = gatewayLimitsFor(memoryMb)
+  const { watchersMax } = withPageLimits(hostLimits(memoryMb), memoryMb)
+  expect([watchesMax, streamsMax, watchersMax]).toEqual([6_000, 3_200, 18_000].map((count) => budgets * count))
+  expect(reservedWatches).toBeGreaterThanOrEqual(budgets * 1_400)
 })
 
 it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {
