@@ -121,6 +121,12 @@ const CASES = {
     countedBytes: MEMORY_COSTS.queuedTask,
     items: 1_500,
   },
+  'a queued task with its own fairness key': {
+    add: (app, n) => app.start(serial, n, { fairnessKey: `user-${n}` }),
+    isEvicted: true,
+    countedBytes: MEMORY_COSTS.queuedTask,
+    items: 1_500,
+  },
   'a running task': { add: (app, n) => app.start(send, records(n)), isEvicted: true },
   'a running task and its run': { add: (app, n) => app.start(send, records(n)), isDecoded: true },
   'a waiting call': { add: whileLoading((app, n) => cell(app, -1).store(n)), countedBytes: MEMORY_COSTS.outgoingCall },

@@ -32,6 +32,7 @@ it.each<CaseName>([
   'a function with 5 running steps',
   'a function of 30 KB with a running step',
   'a queued task',
+  'a queued task with its own fairness key',
   'a running task',
   'a running task and its run',
   'a waiting call',

@@ -17,8 +17,8 @@ export const MEMORY_COSTS = {
   alarm: 640,
   /** What objects take for each byte of their encoding, beyond that byte. */
   perDecodedByte: 2,
-  /** A task that waits for a slot, and whose run is not in memory. */
-  queuedTask: 640,
+  /** A task that waits for a slot, and whose run is not in memory. Half of this is for a fairness key of its own. */
+  queuedTask: 1.5 * KiB,
   /** A workflow function that has been called, and has not returned. */
   execution: 13 * KiB,
   /** What a function takes in addition to `execution` while it has a job. */
