@@ -10,7 +10,7 @@ import { PRODUCTION, type Scenario, withHost } from '../workflows/fixtures.js'
 import { mailingOf, OLD_RUNS } from './old-backlog.js'
 
 /** With one shard, the windows of a lane then take 8 attempts in all, and 2 of one fairness key. */
-const PENDING_MAX = 64
+const PENDING_MAX = 32
 const LANE_WINDOWS = 8
 const OPTIONS = { ...PRODUCTION, limits: { pendingTasksMax: PENDING_MAX } }
 /** Long enough for a host to evict the runs that only wait. */
@@ -109,22 +109,22 @@ describe.each(SHAPES)('a backlog with %s', (_, keyOf) => {
   it('leaves the memory, and each of its runs executes once', () =>
     withBacklog(async (backlog) => {
       const attempts = countAttempts()
-      const names = await startAll(backlog, 200)
+      const names = await startAll(backlog, 100)
       await backlog.cluster.clock.sleep(EVICTED)
       expect(attempts()).toBeLessThanOrEqual(PENDING_MAX + LANE_WINDOWS + 1)
       backlog.provider.recover(backlog)
-      await backlog.served(200)
+      await backlog.served(100)
       expect(backlog.provider.calls.toSorted()).toEqual(names.toSorted())
     }))
 
   it('is worked off by a new owner, which loads only its front', () =>
     withBacklog(async (backlog) => {
-      const names = await startAll(backlog, 150)
+      const names = await startAll(backlog, 60)
       const loads = recordLoads()
       await backlog.takeOver()
       expect(new Set(loads()).size).toBeLessThanOrEqual(2 * LANE_WINDOWS)
       backlog.provider.recover(backlog)
-      await backlog.served(150)
+      await backlog.served(60)
       expect(backlog.provider.calls.toSorted()).toEqual(names.toSorted())
     }))
 })
@@ -136,11 +136,11 @@ describe.each([
   it('new runs go behind the waiting ones of their fairness key', () =>
     withBacklog(async (backlog) => {
       const { start, provider, cluster } = backlog
-      const names = await start('all', upTo(120))
+      const names = await start('all', upTo(60))
       await (isTakenOver ? backlog.takeOver() : cluster.clock.sleep(EVICTED))
       provider.recover(backlog)
-      for (const n of upTo(60)) {
-        names.push(...(await start('all', [120 + n])))
+      for (const n of upTo(30)) {
+        names.push(...(await start('all', [60 + n])))
         await cluster.clock.sleep(250)
       }
       await backlog.served(names.length)
@@ -150,11 +150,11 @@ describe.each([
   it.each([LANE_WINDOWS / 2, 2 * LANE_WINDOWS])('a small tenant waits for about one turn of %i large ones', (tenants) =>
     withBacklog(async (backlog) => {
       const { start, provider, cluster } = backlog
-      for (const n of upTo(tenants)) await start(`large${n}`, upTo(160 / tenants))
+      for (const n of upTo(tenants)) await start(`large${n}`, upTo(96 / tenants))
       const [small] = await start('small', [0])
       await (isTakenOver ? backlog.takeOver() : cluster.clock.sleep(EVICTED))
       provider.recover(backlog)
-      await backlog.served(161)
+      await backlog.served(97)
       expect(provider.calls.indexOf(small!)).toBeLessThanOrEqual(tenants + 1)
     }),
   )

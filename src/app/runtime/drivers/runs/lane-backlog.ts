@@ -13,7 +13,7 @@ import {
 import type { TaskAttempt } from './task-attempt.js'
 
 /** The windows of a lane take this share of `pendingTasksMax`, in all shards of a workflow together. */
-const LANE_SHARE = 1 / 8
+const LANE_SHARE = 1 / 4
 /** The window of one fairness key takes at most this share of those of its lane. */
 const KEY_SHARE = 1 / 4
 /** How many entries a pass over the fairness keys reads at a time. */
