@@ -110,11 +110,19 @@ describe.each(Object.entries(MESSAGES))('%s for a run of version 1', (_, send) =
 
   const Lines = (line: z.ZodType) => z.object({ lines: z.array(line) })
   const Sorted = Note.extend({ order: z.number().default(1) })
+  const Options = z.object({ order: z.number().default(1), isPublic: z.boolean().default(false) })
 
   it.each<[string, z.ZodType, z.ZodType, unknown, unknown]>([
     ['a default', Note, WithDefault, { text: 'hi' }, { text: 'hi' }],
     ['a default beside a trimmed text', Note, WithDefault, { text: ' hi ' }, { text: 'hi' }],
     ['a second default', Sorted, Sorted.extend(WithDefault.shape), { text: ' hi ' }, { text: 'hi', order: 1 }],
+    [
+      'a default within a default',
+      Sorted.omit({ text: true }).prefault({}),
+      Options.prefault({}),
+      undefined,
+      { order: 1 },
+    ],
     [
       'a default in each item',
       Lines(Note),
@@ -134,6 +142,11 @@ describe.each(Object.entries(MESSAGES))('%s for a run of version 1', (_, send) =
       { text: 'hi', bonus: 1 },
     ],
     ['changes a field that the rule has read', z.object({ text: z.string().toUpperCase() }), { text: 'hi' }],
+    [
+      'has another default than the rule has read',
+      Note.extend({ isPublic: z.boolean().default(true) }),
+      { text: 'hi' },
+    ],
     ['drops a field that the rule has read', Note, { text: 'hi', isPublic: true }],
   ])('is rejected if version 1 %s', async (_, first, note) => {
     expect(await outcomeOf(first, WithDefault, note)).toBe('VERSION_CHANGED')

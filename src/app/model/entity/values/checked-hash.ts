@@ -21,22 +21,25 @@ brandClass(SchemaMismatchError, 'SchemaMismatchError')
 export interface CheckedMessage {
   /** The hash of the parsed data, without the fields that the schema has added. */
   readonly sentFields: string
-  /** A hash for each name of an added field. It is missing if the schema has hidden nothing from the rule. */
-  readonly addedFields?: readonly string[] | undefined
+  /** Each name of an added field, with the hash of its values. */
+  readonly addedFields: readonly (readonly [name: string, hash: string])[]
+  /** The schema has dropped or changed something that the client has sent. */
+  readonly hasHidden: boolean
 }
 
 export function checkedMessageOf(sent: unknown, parsed: unknown): CheckedMessage {
-  const { sentFields, addedFields } = hashFields(sent, parsed)
-  return hasKeptAll(sent, parsed) ? { sentFields } : { sentFields, addedFields }
+  return { ...hashFields(sent, parsed), hasHidden: !hasKeptAll(sent, parsed) }
 }
 
 /**
- * Whether a handler may get `parsed`. The fields that the client has sent must be as the rule has seen them. A field that
- * the rule has not seen could be made of what was hidden from it, so it is allowed only if nothing was.
+ * Whether a handler may get `parsed`. A field that the rule has seen must have the same value, but an added one may be
+ * missing. A field that the rule has not seen could be made of what was hidden from it, so it is allowed only if nothing was.
  */
 export function fitsCheckedMessage(checked: CheckedMessage, sent: unknown, parsed: unknown): boolean {
   const { sentFields, addedFields } = hashFields(sent, parsed)
-  return sentFields === checked.sentFields && addedFields.every((each) => checked.addedFields?.includes(each) ?? true)
+  const seen = new Map(checked.addedFields)
+  const fits = addedFields.every(([name, values]) => (seen.has(name) ? seen.get(name) === values : !checked.hasHidden))
+  return fits && sentFields === checked.sentFields
 }
 
 /** Whether a schema has at most added to a value, so that a rule sees everything that the client has sent. */
@@ -48,9 +51,14 @@ export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
   )
 }
 
-function hashFields(sentData: unknown, parsedData: unknown): { sentFields: string; addedFields: string[] } {
+function hashFields(sentData: unknown, parsedData: unknown): Omit<CheckedMessage, 'hasHidden'> {
   // The fields are grouped by name, so that a default in each item of a long array takes only one hash.
   const added = new Map<string, unknown[]>()
+  const add = (name: string, entry: unknown) => {
+    const entries = added.get(name) ?? []
+    entries.push(entry)
+    added.set(name, entries)
+  }
   const withoutAdded = (sent: unknown, parsed: unknown, path: readonly (string | number)[]): unknown => {
     if (Array.isArray(sent) && Array.isArray(parsed))
       return parsed.map((item, at) => withoutAdded(sent[at], item, [...path, at]))
@@ -62,14 +70,14 @@ function hashFields(sentData: unknown, parsedData: unknown): { sentFields: strin
       if (value === undefined) continue
       if (Object.hasOwn(sent, name) && sent[name] !== undefined)
         kept.push([name, withoutAdded(sent[name], value, place)])
-      else if (added.has(name)) added.get(name)!.push([place, value])
-      else added.set(name, [[place, value]])
+      // An added record is taken apart too, because the run may lack some of the defaults within it.
+      else add(name, [place, isRecord(value) ? withoutAdded({}, value, place) : value])
     }
     return Object.fromEntries(kept)
   }
   // The data as a whole can have a default too, so it is treated like a field.
   const sentFields = checkedHashOf(withoutAdded({ data: sentData }, { data: parsedData }, []))
-  return { sentFields, addedFields: [...added.values()].map(checkedHashOf) }
+  return { sentFields, addedFields: [...added].map(([name, entries]) => [name, checkedHashOf(entries)] as const) }
 }
 
 /** Hashes a value that an access rule has read. A parsed value need not be storable, so it may have methods. */
