@@ -1,6 +1,7 @@
 /** A patch has one answer for a subject on every host, because code without the patch declines the runs that need it. */
 import { describe, expect, it } from 'vitest'
-import { type Run, type RunCounts, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import { type Run, type RunCounts, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
+import { nextStepFor } from '../../../../../src/app/runtime/storage/inspect/run-code.js'
 import { checkReplay } from '../../../../../src/testing/index.js'
 import { errorOf } from '../../entities/fixtures.js'
 import { descriptionWhen, ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../fixtures.js'
@@ -121,6 +122,21 @@ it('holds few declined runs in memory while the host with the patch is busy, and
     expect(results).toEqual(Array(RUNS).fill(true))
   }
   return withHost([withPatch], body, { ...PRODUCTION, limits: { pendingTasksMax: KEPT } })
+})
+
+it('gives a job that its worker has dropped to another worker, and does not take it for a declined one', () => {
+  const ownerOnly = workflow('order', { shards: 1 }, (ctx) => ctx.run(task('pack', () => 'packed')))
+  const hanging = task('pack', () => new Promise<string>(() => {}))
+  const body = async ({ app, cluster, addHost }: Scenario) => {
+    const worker = await addHost([hanging])
+    const run = await app.start(ownerOnly)
+    await cluster.clock.sleep('3s')
+    await worker.close()
+    await addHost([task('pack', () => 'packed')])
+    expect(await run.result({ timeout: '1m' })).toBe('packed')
+    expect((await run.history()).map(({ error }) => error)).toContainEqual(expect.stringContaining('dropped the task'))
+  }
+  return withHost([ownerOnly], body, { ...PRODUCTION, shutdownGracePeriod: '1s' })
 })
 
 describe('a run that all hosts decline', () => {
