@@ -2,6 +2,10 @@
 import { describe, expect, it } from 'vitest'
 import { type App, workflow } from '../../../src/app/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
+import { type Content, html } from '../../../src/platform/console/html.js'
+import { runsPage } from '../../../src/platform/console/pages/runs.js'
+import { attentionItem } from '../../../src/platform/console/problems.js'
+import { ConsoleRequest } from '../../../src/platform/console/request.js'
 import { applyRollback } from '../../../src/platform/deploy/failure.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
@@ -75,6 +79,38 @@ describe('a run whose version was rolled back', () => {
       await rollback(platform.context(), 3)
       expect(await statusesOf(platform)).toEqual(['rolled back', 'active', 'rolled back', 'inactive'])
       expect(await billOf(app)).toBe(1_000)
+    }))
+})
+
+describe('the console', () => {
+  const textOf = (content: Content) => String(html`${content}`).replaceAll(/(<[^>]*>|\s)+/g, ' ')
+
+  async function runsPageText({ db }: Platform, app: App): Promise<string> {
+    const request = new ConsoleRequest({ db, open: async () => app }, { app: APP, type: 'plan' })
+    // A simulated client has no connection whose permissions could be looked up.
+    const { body } = await runsPage(Object.assign(request, { mayRead: async () => true }))
+    return textOf(body)
+  }
+
+  it('names the runs that need rolled-back code, and the way on', () =>
+    afterRollback(async (platform, app) => {
+      expect(await runsPageText(platform, app)).toMatch(WAY_ON)
+      const query = { db: platform.db, nowMs: platform.cluster.nowMs, mayRead: async () => true }
+      const { problems } = await readAppHealth(query, APP)
+      const { cause, repair } = attentionItem(problems.find(({ kind }) => kind === 'rolledBackRun')!)
+      expect(textOf(cause)).toMatch(WAY_ON)
+      expect(repair).toEqual({ label: 'Show runs', url: expect.stringContaining('plan') })
+    }))
+
+  it('shows each patch with its runs and its next step', () =>
+    withRunner(async (platform) => {
+      await deployAll(platform, [planOf(1, 10)])
+      const app = await startPlan(platform)
+      await deployAll(platform, [planOf(1, 10, { isPatched: true })])
+      await platform.sleep(5_000)
+      expect(await runsPageText(platform, app)).toContain('Patches Patch Runs Next step price 1 keep ctx.patched')
+      await billOf(app)
+      expect(await runsPageText(platform, app)).toContain('price 0 replace ctx.patched with ctx.deprecatePatch')
     }))
 })
 
