@@ -105,8 +105,8 @@ function formatCodeCounts(counts: Awaited<ReturnType<typeof readCounts>>): strin
 }
 
 function formatPatches(counts: Awaited<ReturnType<typeof readCounts>>): string {
-  const rows = counts.flatMap(({ app, workflow, patches, unchecked }) =>
-    patches.map((patch) => [app, workflow, oneLine(patch.name), patch.runs, nextStepFor(patch, unchecked)]),
+  const rows = counts.flatMap((each) =>
+    each.patches.map((patch) => [each.app, each.workflow, oneLine(patch.name), patch.runs, nextStepFor(patch, each)]),
   )
   return rows.length === 0 ? '' : `\n${table(['APP', 'WORKFLOW', 'PATCH', 'RUNS', 'NEXT STEP'], rows)}`
 }

@@ -113,8 +113,8 @@ function oldCodeSection({ onOldVersion, byOldPatch }: RunCounts): Content {
   return rows.length > 0 && section('Open runs on old code', table(['Code', 'Runs'], rows))
 }
 
-function patchesSection({ patches, unchecked }: RunCounts): Content {
-  const rows = patches.map((patch) => [patch.name, count(patch.runs), nextStepFor(patch, unchecked)])
+function patchesSection(counts: RunCounts): Content {
+  const rows = counts.patches.map((patch) => [patch.name, count(patch.runs), nextStepFor(patch, counts)])
   return rows.length > 0 && section('Patches', table(['Patch', 'Runs', 'Next step'], rows))
 }
 

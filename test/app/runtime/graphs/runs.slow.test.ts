@@ -215,6 +215,7 @@ describe('many runs', () => {
       requiredTasks: {},
       diverged: 0,
       unchecked: 0,
+      notHosted: 0,
       onOldVersion: 0,
       onOldPatch: 0,
       byOldPatch: {},

@@ -335,8 +335,8 @@ export interface PatchStatus {
   /** The method of `ctx` with which the code must name the patch while `runs` is above 0. */
   readonly call: 'patched' | 'deprecatePatch'
   /**
-   * The open runs that need that call. Once this and `unchecked` are 0, and all hosts have the same code, `patched` can
-   * become `deprecatePatch`, or `deprecatePatch` can be deleted.
+   * The open runs that need that call. Once this, `unchecked`, `notHosted` and `diverged` are 0, and all hosts have the
+   * same code, `patched` can become `deprecatePatch`, or `deprecatePatch` can be deleted.
    */
   readonly runs: number
 }
@@ -350,13 +350,15 @@ export interface RunCodeCounts {
   readonly diverged: number
   /** The runs that have yet to be replayed. Until this is 0, `diverged` and the counts of patches may be too low. */
   readonly unchecked: number
+  /** The runs that were not replayed, because no host had their version. The counts of patches may be too low by these. */
+  readonly notHosted: number
   /** The runs that use another `version` of the function than new runs do. `requiredTasks` says which. */
   readonly onOldVersion: number
   /** The runs in whose current round some call of `ctx.patched` has returned false. */
   readonly onOldPatch: number
-  /** Those runs by the name of the patch. A patch that is not listed no longer needs its old branch. */
+  /** Those runs by the name of the patch. No run that was replayed needs the old branch of any other. */
   readonly byOldPatch: Readonly<Record<string, number>>
-  /** The patches that the code has named in the last replay of the open runs, by name. No run needs any other. */
+  /** The patches that the code has named in the last replay of the open runs, by name. Those runs need no other. */
   readonly patches: readonly PatchStatus[]
 }
 

@@ -59,7 +59,7 @@ export function codeCountsOf(
   shardRecords: readonly (ShardRecord | undefined)[],
   fleet: Fleet | null,
 ): RunCodeCounts {
-  const totals = { diverged: 0, unchecked: 0, onOldVersion: 0, onOldPatch: 0 }
+  const totals = { diverged: 0, unchecked: 0, notHosted: 0, onOldVersion: 0, onOldPatch: 0 }
   const byOldPatch = new Map<string, number>()
   const byDeprecatedPatch = new Map<string, number>()
   const calls = new Map<string, PatchStatus['call']>()
@@ -68,6 +68,7 @@ export function codeCountsOf(
     const { counts = {}, replayCheck } = record
     const isOutdated = fleet !== null && fleet.fingerprint !== replayCheck?.fingerprint
     totals.unchecked += Math.min(openRunsIn(record), isOutdated ? Infinity : (replayCheck?.unchecked ?? 0))
+    for (const task of isOutdated ? [] : (replayCheck?.notHosted ?? [])) totals.notHosted += counts[task] ?? 0
     totals.diverged += counts[TAGS.diverged] ?? 0
     totals.onOldPatch += counts[TAGS.onOldPatch] ?? 0
     // A shard without open runs may still have the result for earlier code.
@@ -90,11 +91,13 @@ export function codeCountsOf(
   return { ...totals, byOldPatch: Object.fromEntries([...byOldPatch].sort()), patches }
 }
 
-/** Tells the author what to do about a patch. `unchecked` is the number of runs that have yet to be replayed. */
-export function nextStepFor({ call, runs }: PatchStatus, unchecked: number): string {
+/** Tells the author what to do about a patch. Any run that has not been replayed to its end may still need it. */
+export function nextStepFor({ call, runs }: PatchStatus, { unchecked, diverged, notHosted }: RunCodeCounts): string {
   if (runs > 0 && call === 'patched') return 'keep ctx.patched: these runs have taken the old path'
   if (runs > 0) return 'keep ctx.deprecatePatch: ctx.patched has returned true in these runs'
   if (unchecked > 0) return 'wait until all open runs have been checked'
+  if (diverged > 0) return 'wait until no run is diverged, because such a run may need the patch'
+  if (notHosted > 0) return 'wait for the runs that were not checked because no host had their version, or host it'
   const step = call === 'patched' ? 'replace ctx.patched with ctx.deprecatePatch' : 'delete ctx.deprecatePatch'
   return `${step}, once all hosts have this code`
 }

@@ -235,6 +235,75 @@ describe('the retirement of a patch', () => {
       expect(await ship(laterRuns)).toEqual(['new new'])
     }))
 
+  it('is not advised while no host has the version of an open run', () => {
+    const versionTwo = (usesPatch: boolean) =>
+      workflow('order', { shards: 2, version: 2 }, async (ctx) => {
+        if (usesPatch) ctx.patched('bank', ctx.runId)
+        await ctx.waitForSignal('shipped')
+      })
+    return withCode(versionTwo(false), async (scenario) => {
+      const stranded = await startOrders(scenario, 2)
+      await deploy(scenario, patched)
+      await startOrders(scenario, 1)
+      const counts = await deploy(scenario, deprecated)
+      expect(counts).toMatchObject({ notHosted: 2 })
+      expect(nextStepFor({ ...counts.patches[0]!, runs: 0 }, counts)).toMatch(/^wait.*no host had their version/)
+
+      await stranded[0]!.terminate()
+      expect(await countsOnceChecked(scenario)).toMatchObject({ notHosted: 1 })
+      await scenario.hosts[0]!.restart({ modules: [patched, versionTwo(true)] })
+      expect(await countsOnceChecked(scenario)).toMatchObject({ notHosted: 0, byOldPatch: { bank: 1 } })
+    })
+  })
+
+  it('is not advised while a run diverges, because its replay may not have reached the patch', () => {
+    const broken = orderOf((ctx) => {
+      if (ctx.runId === 'old') throw new Error('a bug')
+      return askForPatch(ctx)
+    })
+    return withCode(before, async (scenario) => {
+      await scenario.app.start('order', undefined, { id: 'old' })
+      await scenario.cluster.clock.sleep('2s')
+      await deploy(scenario, broken)
+      await startOrders(scenario, 1)
+      const counts = await deploy(scenario, broken)
+      expect(counts.patches.map((patch) => nextStepFor(patch, counts))).toEqual([
+        expect.stringMatching(/^wait.*diverged/),
+      ])
+    })
+  })
+
+  it.each(['cancelled', 'returned'])('counts a run that has %s and is still cleaning up on the old path', (ending) => {
+    const refundOf = (begin: (ctx: WorkflowContext) => boolean) =>
+      workflow('order', { shards: 2, cleanupTimeout: '1d' }, async (ctx) => {
+        const bank = begin(ctx) ? 'new' : 'old'
+        const refund = async () => {
+          await ctx.sleep('cooling off', '1h')
+          await ctx.step('refund', () => bank)
+        }
+        if (ending === 'returned') ctx.onSignal('returned', refund)
+        try {
+          await ctx.waitForSignal('shipped')
+        } finally {
+          if (ending === 'cancelled') await ctx.nonCancellable(refund)
+        }
+      })
+    return withCode(
+      refundOf(() => false),
+      async (scenario) => {
+        const [run] = await startOrders(scenario, 1)
+        if (ending === 'cancelled') await run!.cancel()
+        else for (const signal of ['returned', 'shipped']) await run!.signal(signal)
+        await scenario.cluster.clock.sleep('2s')
+        const counts = await deploy(
+          scenario,
+          refundOf((ctx) => ctx.patched('bank', ctx.runId)),
+        )
+        expect(counts).toMatchObject({ running: 1, patches: [{ name: 'bank', call: 'patched', runs: 1 }] })
+      },
+    )
+  })
+
   it('makes a run on the old path wait if the patch is deprecated too early', () =>
     withCode(before, async (scenario) => {
       const runs = await startOrders(scenario, 1)
