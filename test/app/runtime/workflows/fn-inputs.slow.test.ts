@@ -114,3 +114,20 @@ describe('a graph refuses an fn with an input schema', () => {
     }),
   )
 })
+
+describe("a stub of an fn has no schema, so the worker's parses the input", () => {
+  const stub = fn('refund', { shards }, (_, _euros: number) => {})
+  const options = { shards, onFailure: 'fail' } as const
+
+  it.each([
+    ['a workflow function', workflow('order', options, (ctx, euros: number) => ctx.run(stub, euros))],
+    ['a graph', graph('order', options, (w, euros: number) => w.run(stub, euros))],
+  ])('in %s', (_, order) => {
+    const { paid, refund } = bankOf()
+    return withHost([order, refund], async ({ app }) => {
+      await app.invoke('order', 3)
+      expect(await errorOf(app.invoke('order', 900_000))).toMatch(/5000/)
+      expect(paid).toEqual([300])
+    })
+  })
+})
