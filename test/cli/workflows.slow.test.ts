@@ -118,7 +118,7 @@ describe('holdfast workflow', () => {
     ['terminate waits --all', 'pass --status or --diverged'],
     ['terminate waits/w --all --status running', 'expected its name without an id'],
     ['restart waits --all', 'pass --status or --diverged'],
-    ['retry waits --all --force', 'a name, because force is set'],
+    ['retry waits --all --force', 'because force is set; to start a failed run over, use restart'],
     ['retry waits --all --wait', 'cannot be used with'],
     ['start waits/w', "pass the run's id with --id"],
   ])('%s is a usage error', async (line, message) => {

@@ -134,6 +134,19 @@ describe('a failed run', () => {
       await run.signal('end')
       expect(await run.result()).toMatchObject({ input: 'a' })
     }))
+
+  it('warns that it would repeat the earlier rounds too', () => {
+    const plan = workflow('plan', async (ctx, month: number): Promise<void> => {
+      if (month === 3) throw new NonRetryableError('declined')
+      await ctx.step('bill', () => month)
+      return ctx.continueAsNew(month + 1)
+    })
+    return withHost([plan], async ({ app }) => {
+      const run = await app.start(plan, 1, { id })
+      await expect(run.result()).rejects.toThrow('declined')
+      await expect(run.retry()).rejects.toThrow(/first input, and so repeat all 3 rounds.*reuseId: 'ifFailed'/)
+    })
+  })
 })
 
 describe('a child with an id', () => {
