@@ -10,7 +10,7 @@ const RATE_MIN = 0.98
  * its pages carry the time that it has told them before, and would be refused for being in the future.
  */
 export function steadyTime(clock: Pick<Clock, 'monotonicMs'>, estimateMs: () => number): () => number {
-  let last = { timeMs: 0, monotonicMs: clock.monotonicMs() }
+  let last = { timeMs: Number.NEGATIVE_INFINITY, monotonicMs: 0 }
   return () => {
     const monotonicMs = clock.monotonicMs()
     const earliestMs = last.timeMs + RATE_MIN * (monotonicMs - last.monotonicMs)
