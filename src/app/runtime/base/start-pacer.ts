@@ -21,12 +21,11 @@ export class StartPacer {
   #workMs = 0
   /** The level of the bucket. */
   #admittedMs = 0
-  #updatedMs: number
+  #updatedMs = 0
   #surgeUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#updatedMs = clock.monotonicMs()
   }
 
   /** Records awaited work that has run. It takes no more than all of the time, so a steady rate of starts is always admitted. */
