@@ -83,6 +83,7 @@ describe('with a backlog on busy hosts', () => {
 
   it('keeps no extra host after a deploy on a machine without an idle core', () =>
     withRunner(async (platform, machine) => {
+      machine.utilization = 0.6
       machine.idleCores = 0
       await platform.deploy(busy)
       await startBacklog(platform)
