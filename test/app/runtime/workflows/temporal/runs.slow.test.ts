@@ -103,7 +103,11 @@ pattern('patching-api: only new runs take a patched path', async ({ app, host, p
   expect(await old.result()).toBe('fax')
   const patched = await app.start('main')
   await pass(1)
-  await server.restart({ modules: [release(() => 'mail')] })
+  const deprecated = release((ctx) => {
+    ctx.deprecatePatch('mail')
+    return 'mail'
+  })
+  await server.restart({ modules: [deprecated] })
   expect(await patched.result()).toBe('mail')
   expect(requests).toEqual(['fax', 'mail'])
 })
