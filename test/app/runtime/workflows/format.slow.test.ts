@@ -29,8 +29,13 @@ describe.each([
     withHost([nap], async (scenario) => {
       await storeRuns(scenario, marker)
       const run = scenario.app.getRun(nap, 'open')
-      const methods = ['result', 'cancel', 'terminate', 'retry', 'restart', 'describe', 'history', 'journal'] as const
-      const others = [run.signal('go'), take(1, run.output()), scenario.app.start(nap, 1, { id: 'open' })]
+      const methods = ['cancel', 'terminate', 'retry', 'restart', 'describe', 'history', 'journal'] as const
+      const others = [
+        run.result({ timeout: '10s' }),
+        run.signal('go'),
+        take(1, run.output()),
+        scenario.app.start(nap, 1, { id: 'open' }),
+      ]
       const errors = await Promise.all([...methods.map((method) => run[method]()), ...others].map(errorOf))
       for (const error of errors) expect(error).toMatch(refusal)
     }))
