@@ -42,8 +42,10 @@ const SERVERS = {
     return gateway.url!
   },
   'node:http': (options) => listen(createServer(app.httpHandler(options).node)),
-  'a fetch handler': (options) =>
-    listen(createServer(getRequestListener(app.httpHandler(options).fetch, { overrideGlobalObjects: false }))),
+  'a fetch handler': (options) => {
+    const listener = getRequestListener(app.httpHandler(options).fetch, { overrideGlobalObjects: false })
+    return listen(createServer((request, response) => void listener(request, response)))
+  },
   async Fastify(options) {
     const fastify = Fastify()
     await fastify.register(app.httpHandler(options).fastify).ready()
