@@ -2,7 +2,6 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { entity, expose } from '../../../../src/app/index.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
-import { isFullVolume } from '../../../support/volume.js'
 import { COUNTER, idsUpTo, LoadWorld, type Visit } from './fixtures.js'
 
 const WORK_MS = 50
@@ -76,27 +75,23 @@ const SURGES = [
   ['many payments', 'one host'],
   ['many payments', 'two hosts'],
   ['one sender and one receiver', 'one host'],
-] as const
-const FURTHER_SURGES = [
   ['one user', 'one host'],
   ['one receiver', 'one host'],
   ['one sender', 'one host'],
   ["the app's own route", 'one host'],
 ] as const
 
-it.each([...SURGES, ...(isFullVolume ? FURTHER_SURGES : [])])(
-  'confirms every answered payment before its hold expires, in a surge with %s on %s',
-  (way, layout) =>
-    new LoadWorld(WORK_MS).run(async (world) => {
-      const { ways, tally } = await openShop(world, layout)
-      const visits = await world.offer(3, ways[way], world.after(SURGE_MS))
-      await world.cluster.clock.sleep('10s')
-      const answers = visits.filter(({ code }) => code === 'OK').length
-      expect(tally.lagMsMax).toBeLessThan(6_000)
-      expect(tally.confirmed).toBeGreaterThanOrEqual(answers)
-      expect(answers).toBeGreaterThan((0.8 * SURGE_MS) / (PAYMENT_MS + WORK_MS))
-      expect(slowOrFailed(await world.offer(0.3, ways[way], world.after(1_000)))).toEqual([])
-    }),
+it.each(SURGES)('confirms every answered payment before its hold expires, in a surge with %s on %s', (way, layout) =>
+  new LoadWorld(WORK_MS).run(async (world) => {
+    const { ways, tally } = await openShop(world, layout)
+    const visits = await world.offer(3, ways[way], world.after(SURGE_MS))
+    await world.cluster.clock.sleep('10s')
+    const answers = visits.filter(({ code }) => code === 'OK').length
+    expect(tally.lagMsMax).toBeLessThan(6_000)
+    expect(tally.confirmed).toBeGreaterThanOrEqual(answers)
+    expect(answers).toBeGreaterThan((0.8 * SURGE_MS) / (PAYMENT_MS + WORK_MS))
+    expect(slowOrFailed(await world.offer(0.3, ways[way], world.after(1_000)))).toEqual([])
+  }),
 )
 
 it('refuses no sender because its receivers are down', () =>

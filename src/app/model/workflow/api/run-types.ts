@@ -331,6 +331,7 @@ export interface RunFilter {
 
 /** A patch of a workflow function, and how many open runs keep it from being retired. */
 export interface PatchStatus {
+  /** The name that the code passes to `ctx.patched`. */
   readonly name: string
   /** The method of `ctx` with which the code must name the patch while `runs` is above 0. */
   readonly call: 'patched' | 'deprecatePatch'
