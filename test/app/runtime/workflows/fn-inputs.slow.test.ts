@@ -7,6 +7,7 @@ import {
   limit,
   NonRetryableError,
   StepFailedError,
+  task,
   type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
@@ -115,8 +116,10 @@ describe('a graph refuses an fn with an input schema', () => {
   )
 })
 
-describe("a stub of an fn has no schema, so the worker's parses the input", () => {
-  const stub = fn('refund', { shards }, (_, _euros: number) => {})
+describe.each([
+  ['fn', fn('refund', { shards }, (_, _euros: number) => {})],
+  ['task', task('refund', (_, _euros: number) => {})],
+])("a stub that is declared with %s() has no schema, so the worker's parses the input", (_, stub) => {
   const options = { shards, onFailure: 'fail' } as const
 
   it.each([

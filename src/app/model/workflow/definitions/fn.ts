@@ -71,7 +71,11 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
   const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
   const build: Handler = (w, input) => (w as GraphBuilder).run(step, input)
-  const graphFrom = (settings: RunSettings, input: unknown) => buildGraph(build, settings, input)
+  const graphFrom = (settings: RunSettings, input: unknown) => {
+    const graph = buildGraph(build, settings, input)
+    // The start of the run has parsed this input, so the worker must not parse it again.
+    return { ...graph, nodes: graph.nodes.map(({ isUnparsed: _, ...spec }) => spec) }
+  }
   const runs = defineWorkflow(name, { ...defaults, ...workflowOptions }, graphFrom, { takesInput: handler.length > 1 })
   // One object is both the workflow and the task, so it can be passed wherever either is expected.
   return { ...runs, ...withSchemas(step, runs.runSchemas) }
