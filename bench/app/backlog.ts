@@ -8,7 +8,7 @@ import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.j
 import type { App } from '../../src/app/index.js'
 import { type HostProbe, permit, queued, receiptOf, sleeping, slow } from '../lib/apps/backlog.js'
 import { type Deployment, deployApp } from '../lib/overload/deployment.js'
-import { type Visit, Visitors } from '../lib/overload/visitors.js'
+import { openPages, type Visit, Visitors } from '../lib/overload/visitors.js'
 import { printTable } from '../lib/report.js'
 
 const KINDS = { sleeping, permit, slow, queued }
@@ -21,8 +21,8 @@ const CONCURRENCY = 200
 const VISITS_PER_SECOND = 20
 /** The plot has this many points while the backlog grows, and at most as many while it shrinks. */
 const POINTS = 5
-/** A takeover is over once the host has loaded no run for `quietMs`. */
-const TAKEOVER = { quietMs: 4_000, msMax: 60_000 }
+/** A host is at rest once it has loaded no run for this long. */
+const QUIET_MS = 4_000
 /** The sleeping runs wake together, at about the time when the provider recovers. */
 const WAKE = { afterMs: 120_000, msPerRun: 5 }
 /** A drain fails if no run has ended for this long, although all are due. */
@@ -43,6 +43,7 @@ class Scenario {
   readonly violations: string[] = []
   readonly #deployment: Deployment
   readonly #app: App
+  readonly #visitors: Visitors
   readonly #settings: Settings
   readonly #startedMs = performance.now()
   readonly #dueMs: number
@@ -50,22 +51,26 @@ class Scenario {
   /** The host that is expected to be running. Null after it was killed or replaced on purpose. */
   #pid: number | null = null
 
-  constructor(deployment: Deployment, settings: Settings) {
+  constructor(deployment: Deployment, visitors: Visitors, settings: Settings) {
     this.#deployment = deployment
+    this.#visitors = visitors
     this.#app = deployment.app
     this.#settings = settings
     this.#dueMs = this.#app.nowMs() + WAKE.afterMs + WAKE.msPerRun * settings.runs
   }
 
   async run(): Promise<void> {
-    console.log(`phase       seconds   backlog  live MiB  peak MiB  # live, - resident, up to ${HOST_MB} MiB`)
+    const headings = ['seconds', 'backlog', 'refused', 'failed', 'live MiB', 'peak MiB'].map((each) =>
+      each.padStart(10),
+    )
+    console.log(`phase    ${headings.join('')}  # live, - resident, up to ${HOST_MB} MiB`)
     await this.#plot('idle')
     for (let point = 1; point <= POINTS; point++) {
       await this.#startUpTo(Math.round((point * this.#settings.runs) / POINTS))
       await this.#plot('starts')
     }
-    await sleep(TAKEOVER.quietMs)
-    await this.#plot('at rest')
+    // Runs that have yet to take their first turn would count as loads of the takeover.
+    await this.#plotAtRest('at rest')
     await this.#takeOver()
     await this.#deploy()
     await this.#drain()
@@ -88,13 +93,8 @@ class Scenario {
   async #takeOver(): Promise<void> {
     process.kill(this.#pid!, 'SIGKILL')
     this.#pid = null
-    const untilMs = performance.now() + TAKEOVER.msMax
-    let { runLoads } = await this.#plot('restarted')
-    for (let before = -1; runLoads > before && performance.now() < untilMs; ) {
-      await sleep(TAKEOVER.quietMs)
-      before = runLoads
-      runLoads = (await this.#plot('takeover')).runLoads
-    }
+    await this.#plot('restarted')
+    const { runLoads } = await this.#plotAtRest('takeover')
     console.log(`the takeover loaded ${runLoads} of ${this.#started} runs`)
   }
 
@@ -177,10 +177,27 @@ class Scenario {
     return counts.reduce((sum, { running, stuck }) => sum + running + stuck, 0)
   }
 
+  async #plotAtRest(phase: string): Promise<HostProbe> {
+    let before: number
+    let after = await this.#countRunLoads()
+    do {
+      await sleep(QUIET_MS)
+      before = after
+      after = await this.#countRunLoads()
+    } while (after > before)
+    return this.#plot(phase)
+  }
+
+  #countRunLoads(): Promise<number> {
+    return this.#ask<number>('/run-loads')
+  }
+
   async #plot(phase: string): Promise<HostProbe> {
     const probe = await this.#probe()
     const seconds = (performance.now() - this.#startedMs) / 1_000
-    const figures = [seconds, await this.#countOpen(), probe.liveBytes / MiB, probe.residentBytes / MiB]
+    const backlog = await this.#countOpen()
+    const { refused, failed } = this.#visitors.tally
+    const figures = [seconds, backlog, refused, failed, probe.liveBytes / MiB, probe.residentBytes / MiB]
     const columnsOf = (bytes: number) => Math.round((PLOT_COLUMNS * bytes) / MiB / HOST_MB)
     const bar = '#'.repeat(columnsOf(probe.liveBytes)).padEnd(columnsOf(probe.residentBytes), '-')
     const cells = figures.map((figure) => figure.toFixed(0).padStart(10)).join('')
@@ -188,11 +205,16 @@ class Scenario {
     return probe
   }
 
-  /** Retries until a host answers, and notes if it is not the expected one. */
+  /** Retries until a host answers. */
+  async #ask<Answer>(path: string): Promise<Answer> {
+    const response = await fetch(this.#deployment.url + path).catch(() => null)
+    if (!response?.ok) return sleep(200).then(() => this.#ask(path))
+    return (await response.json()) as Answer
+  }
+
+  /** Throws if the host is not the expected one. */
   async #probe(): Promise<HostProbe> {
-    const response = await fetch(this.#deployment.url).catch(() => null)
-    if (!response?.ok) return sleep(200).then(() => this.#probe())
-    const probe = (await response.json()) as HostProbe
+    const probe = await this.#ask<HostProbe>('/probe')
     if (this.#pid !== null && probe.pid !== this.#pid) {
       await this.#checkLogs()
       throw new Error([`host ${this.#pid} has died`, ...this.violations].join('\n'))
@@ -211,22 +233,25 @@ await runCommand(
       runs: { value: 100_000, min: 100, max: 2_000_000, about: 'number of runs, of all kinds together' },
       only: { value: Object.keys(KINDS).join(), about: 'the ways in which the runs wait' },
       'input-bytes': { value: 1_000, min: 0, max: 100_000, about: 'size of each input' },
+      pages: { value: 0, min: 0, max: 10_000, about: 'number of pages that stay open, with two watches each' },
       'drain-seconds': { value: 0, min: 0, max: 3_600, about: 'stop the drain after this long; 0 drains everything' },
     },
     secondsMax: ({ runs }) => 600 + runs / 25,
   },
-  async ({ runs, only, 'input-bytes': inputBytes, 'drain-seconds': drainSeconds }, scope) => {
+  async ({ runs, only, pages, 'input-bytes': inputBytes, 'drain-seconds': drainSeconds }, scope) => {
     const kinds = only.split(',') as Kind[]
     if (!kinds.every((kind) => kind in KINDS))
       throw new UsageError(`--only: expected some of ${Object.keys(KINDS).join()}`)
     const deployment = await deployApp({ module: 'backlog', isScaled: false }, scope)
     const visitors = new Visitors(deployment.url, 'call over http')
     scope.defer('the visitors', () => visitors.close())
+    scope.defer('the pages', await openPages(deployment.url, pages))
     const drainMs = drainSeconds === 0 ? Number.POSITIVE_INFINITY : 1_000 * drainSeconds
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-backlog-'))
     scope.defer('a folder', () => rmSync(folder, { recursive: true }))
     const recoveryFile = join(folder, 'recovered')
-    const scenario = new Scenario(deployment, { runs, kinds, text: 'x'.repeat(inputBytes), recoveryFile, drainMs })
+    const text = 'x'.repeat(inputBytes)
+    const scenario = new Scenario(deployment, visitors, { runs, kinds, text, recoveryFile, drainMs })
     printVisits(await Promise.all(await visitors.offer(VISITS_PER_SECOND, scenario.run())))
     await visitors.verify(deployment.app)
     return scenario.violations

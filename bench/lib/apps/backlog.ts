@@ -101,7 +101,7 @@ if (main.endsWith('child/main.js')) await instrumentHost(main)
 export default defineApp({
   authenticate: (request) => request.headers.get('authorization'),
   expose: [expose(Account, { commands: ['visit'], views: ['calls'], authorize: 'everybody' })],
-  fetch: () => Response.json(probe()),
+  fetch: (request) => Response.json(request.url.endsWith('/probe') ? probe() : counters.runLoads),
   // All visitors share one address. The limits of each caller stay on.
   clientLimits: { perAddress: false },
   maxHosts: 1,

@@ -27,6 +27,8 @@ export interface Visit {
 
 /** Calls the app as many users, and remembers what each call was told. */
 export class Visitors {
+  /** How the visits have ended so far. */
+  readonly tally: Record<Outcome, number> = { answered: 0, refused: 0, failed: 0 }
   readonly #url: string
   readonly #kind: VisitKind
   /** A call takes an idle connection, or opens one. They are closed before the server would do that. */
@@ -103,6 +105,7 @@ export class Visitors {
     this.#outcomes.push('failed')
     const outcome = await (this.#kind.endsWith('sockets') ? this.#send(call, dueMs) : this.#post(call))
     this.#outcomes[call] = outcome
+    this.tally[outcome]++
     return { outcome, latencyMs: performance.now() - dueMs }
   }
 
@@ -142,6 +145,26 @@ export class Visitors {
 
 function userOf(call: number): string {
   return `user-${call % USERS}`
+}
+
+/** Opens pages that each watch two entities of their own, and returns a function that closes them. */
+export async function openPages(url: string, count: number): Promise<() => void> {
+  const close: (() => void)[] = []
+  const open = (name: string) => {
+    const page = connect<typeof config>(url, { WebSocket, token: () => name })
+    close.push(() => page.close())
+    // A watch that is refused counts too. It keeps trying.
+    const watch = (id: string) =>
+      new Promise((resolve) => page.entity('account', id).watch('calls', resolve, { onError: resolve }))
+    return Promise.all([watch(`${name}-a`), watch(`${name}-b`)])
+  }
+  while (close.length < count) {
+    const length = Math.min(WAITING_CALLERS, count - close.length)
+    await Promise.all(Array.from({ length }, () => open(`page-${close.length}`)))
+  }
+  return () => {
+    for (const each of close) each()
+  }
 }
 
 /** Opens pages that each watch a view, calls `crash`, and returns how long each took to be served again. */
