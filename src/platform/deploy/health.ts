@@ -124,7 +124,7 @@ function overloadProblems(app: string, hosts: readonly { host: string; overload?
   const [worst] = overloads.toSorted((a, b) => b.waitMs - a.waitMs)
   if (worst === undefined) return []
   const queue = `the longest queue is "${worst.queue}" on ${worst.host}, with a wait of ${(worst.waitMs / 1_000).toFixed(1)} s`
-  const cause = `${queue}; if this lasts, make the handlers cheaper, or add machines and raise maxHosts`
+  const cause = `${queue}; a large batch ends by itself, but if this lasts, make the handlers cheaper, or add machines and raise maxHosts`
   return [{ app, kind: 'overloaded', count: overloads.length, cause }]
 }
 
