@@ -156,6 +156,24 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
   await expect.poll(() => haveEnded([pid, subprocess])).toBe(true)
 })
 
+it('a host whose live objects take half of its memory is not killed for its garbage', async () => {
+  const { processes, lines } = setUp({}, 512)
+  const source = await sourceOf(`${APP}const kept = []
+    let round = 0
+    const timer = setInterval(() => {
+      kept[round++ % 2_200] = new Array(12_500).fill(0.5)
+      if (round < 7_000) return
+      clearInterval(timer)
+      console.log('survived')
+    }, 1)`)
+  const exited = new Promise((onExit) => {
+    const launch = { ...source, app: 'churn', id: 1, generation: 1, memoryMb: 512, tasks: null, graceMs: 0 }
+    processes.start(launch, { onReady() {}, onLoad() {}, onExit })
+  })
+  const survived = vi.waitUntil(() => /survived/.exec(JSON.stringify(lines))?.[0], WAIT)
+  expect(await Promise.race([exited, survived])).toBe('survived')
+})
+
 it('a host advertises a name without listening on it', async () => {
   const { processes } = setUp({}, 512, { advertise: 'runner.invalid' })
   const source = { ...(await sourceOf(APP)), app: 'moved' }
