@@ -36,11 +36,11 @@ async function findLimits(db: Holdfast, options: AppCommandOptions, name?: strin
 }
 
 function summaryTable(limits: readonly AppLimitStatus[]): string {
-  const rows = limits.map(({ app, name, key = '', concurrency = '', rate, holders, waiting }) => [
+  const rows = limits.map(({ app, name, key = '', concurrency = '', ordered, rate, holders, waiting }) => [
     app,
     name,
     oneLine(key),
-    concurrency,
+    ordered ? `${concurrency}, ordered` : concurrency,
     rate === undefined ? '' : `${rate.count} per ${rate.perMs / 1_000} s`,
     holders.length,
     waiting,

@@ -8,6 +8,11 @@ import { journalToJson } from '../../src/app/model/workflow/rows/journal-file.js
 import { describeLargeValue, isLargeValue } from '../../src/app/model/workflow/rows/large-values.js'
 import { isFinished } from '../../src/app/model/workflow/state/run.js'
 import { DISCARD_REASONS } from '../../src/app/model/workflow/state/unread-signals.js'
+import {
+  type LimitHolder,
+  NO_HOLDER_ADVICE,
+  readLimitHolders,
+} from '../../src/app/runtime/storage/inspect/limit-holders.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
@@ -273,10 +278,20 @@ function showRun(
     await terminal.write(formatRun(description))
     const missingWorkers = missingHostWarning(description, await readHosts(db, [appName], Date.now()))
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
+    const { waitingFor } = description
+    if (waitingFor) terminal.note(`\n${holderAdvice(waitingFor, await readLimitHolders(db, appName, waitingFor))}\n`)
     // A step without a worker needs a host and no repair, as its error says.
     const lacksWorker = description.steps.some(({ hasNoWorker }) => hasNoWorker)
     if (description.status === 'stuck' && !lacksWorker) terminal.note(`\n${repairAdvice(description)}\n`)
   })
+}
+
+function holderAdvice(limit: string, holders: readonly LimitHolder[]): string {
+  if (holders.length === 0) return printable(`The run waits for the limit ${limit}. ${NO_HOLDER_ADVICE}`)
+  const names = holders.map(({ workflow, id, status = 'gone' }) => `${workflow}/${id} (${status})`)
+  const isStuck = holders.some(({ status }) => status === 'stuck')
+  const advice = isStuck ? ' A stuck run keeps its permit until you repair or cancel it.' : ''
+  return printable(`The limit ${limit} is held by ${names.join(', ')}.${advice}`)
 }
 
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */

@@ -86,7 +86,7 @@ const IN_GRAPHS: readonly Mistake[] = [
   ['compensate(…).child', (w) => w.compensate(w.run(echo)).child(greet, 'one', 'two'), EXTRA],
   ['compensate(…).each', (w) => w.compensate(w.map(greet, [])).each(greet, 'two'), EXTRA],
   ['run, in withLimit', (w) => w.run(untyped(echo).withLimit(perTenant, 'two')), EXTRA],
-  ['run, in key', (w) => w.run(echo.withLimit(untyped(perTenant).key('one', 'two'))), EXTRA],
+  ['run, in key', (w) => w.run(echo.withLimit(untyped(perTenant).key('one', 'two') as never)), EXTRA],
 ]
 
 const IN_FUNCTIONS: readonly Mistake[] = [

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/state/permit-state.ts
     text: |-
-      isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1)
+      rankOf(a.spec) - rankOf(b.spec) || (a.id < b.id ? -1 : 1)
     replacement: |-
-      0 * (isShared(a) - isShared(b))
+      0 * (rankOf(a.spec) - rankOf(b.spec))

@@ -11,6 +11,11 @@ import type {
 import { toMermaid } from '../../../app/model/workflow/graphs/diagram.js'
 import { isFinished } from '../../../app/model/workflow/state/run.js'
 import { describeRun } from '../../../app/model/workflow/views/run-views.js'
+import {
+  type LimitHolder,
+  NO_HOLDER_ADVICE,
+  readLimitHolders,
+} from '../../../app/runtime/storage/inspect/limit-holders.js'
 import { readEntityTypes, readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import { readRecentOutput } from '../../../app/runtime/storage/inspect/output.js'
 import { readDescription, readHistory, readWithRun } from '../../../app/runtime/storage/inspect/runs.js'
@@ -104,6 +109,8 @@ interface ShownRun {
   readonly output: Content
   readonly parent: Content
   readonly missingHost: Content
+  /** The first holders of the limit that the run waits for, if it does. */
+  readonly holders: readonly LimitHolder[]
   readonly isDeployed: boolean
 }
 
@@ -126,12 +133,13 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       run.function && (await readStepPage(request.db, { key, run, description }, request.number('steps')))
     return { run, description, stepPage }
   })
-  const [output, history, hosts, deployment, parent] = await Promise.all([
+  const [output, history, hosts, deployment, parent, holders] = await Promise.all([
     run.hasOutput && readRecentOutput(request.db, key),
     readHistory(request.db, key),
     readHosts(request.db, [app], Date.now()),
     readDeployment(request, app),
     description.parent && parentLink(request, app, description.parent),
+    description.waitingFor === undefined ? [] : readLimitHolders(request.db, app, description.waitingFor),
   ])
   const shown: ShownRun = {
     key,
@@ -141,6 +149,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     historyEnd: request.number('to') ?? history.length,
     output: output && outputSection(output),
     parent,
+    holders,
     missingHost: !startsOnDemand(deployment) && missingHostWarning(description, hosts),
     isDeployed: Boolean(deployment),
   }
@@ -220,7 +229,7 @@ function pageOf(shown: ShownRun, parts: RunPageParts): Page {
   }
 }
 
-function notesOf({ key, description, missingHost }: ShownRun): Content {
+function notesOf({ key, description, missingHost, holders }: ShownRun): Content {
   const { steps, warnings, waitingFor, endingAs } = description
   return [
     missingHost && note('bad', missingHost),
@@ -230,9 +239,19 @@ function notesOf({ key, description, missingHost }: ShownRun): Content {
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(key.shard.app, description),
     warnings?.map((warning) => note('warn', `Warning: ${warning}.`)),
-    waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${waitingFor}.`),
+    waitingFor && limitNote(key.shard.app, waitingFor, holders),
     endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${endingAs}.`),
   ]
+}
+
+function limitNote(app: string, limit: string, holders: readonly LimitHolder[]): Content {
+  const held = holders.map(({ workflow, id, status = 'gone' }) => [
+    ' It is held by ',
+    link(PATHS.run, { app, type: workflow, id }, `${workflow}/${id}`),
+    `, which is ${status}.`,
+  ])
+  const cause = holders.length === 0 ? ` ${NO_HOLDER_ADVICE}` : held
+  return note('warn', [`The run has not begun, because it is waiting for the limit ${limit}.`, cause])
 }
 
 function factsOf({ key, params, description, parent }: ShownRun): Content {

@@ -3,7 +3,7 @@
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { type EntityDefinition, isId } from '../definition.js'
 import type { Commit } from '../log/commit.js'
-import { type EntityKey, entityName, keys, type MessageContent, type RowKey } from '../rows.js'
+import { type EntityKey, entityName, keys, type MessageContent, type PendingMessage, type RowKey } from '../rows.js'
 import { encode } from '../values/values.js'
 
 /** Identifies a message among all the messages of its sender: the commit that sent it, and its index in that commit. */
@@ -27,7 +27,7 @@ export function addMessage(
   },
   commit: Commit,
   content: MessageContent,
-): void {
+): PendingMessage {
   commit.sends ??= []
   // If an earlier log with this id may have had the same revisions, only the timestamp keeps the message id unique.
   const sender = definition.log.reusesRevisions ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
@@ -38,6 +38,7 @@ export function addMessage(
   if (traceparent !== undefined) Object.assign(message, { traceparent })
   message.bytes = encode(message).length
   commit.sends.push(message)
+  return message
 }
 
 /**

@@ -86,6 +86,7 @@ export function warningOf(runName: string, event: string, data: unknown): string
   if (event === 'discarded') return `a task of ${runName} succeeded, but ${error}; check its effect, and ${advice}`
   if (event === 'signalsDiscarded' || event === 'warned')
     return `${runName}: ${error}; see holdfast workflow describe ${runName}`
+  if (event === 'orderLost') return `${runName}: ${error}`
   if (event === 'childRefused')
     return `${runName} is stuck, because a child cannot start: ${error}; see holdfast workflow describe ${runName}`
   return undefined

@@ -8,7 +8,7 @@ import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { failWaiters } from '../../../model/workflow/effects/permits.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { WHOLE_RUN } from '../../../model/workflow/state/permit-index.js'
-import { awaitedLimitsOf, heldLimitsOf, isWaiter } from '../../../model/workflow/state/permit-state.js'
+import { awaitedLimitsOf, heldLimitsOf, isWaiter, orderedPermitOf } from '../../../model/workflow/state/permit-state.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
 import { indexOf } from '../../../model/workflow/state/step-index.js'
 import { coalesced, every } from '../../base/timing.js'
@@ -113,8 +113,9 @@ export class DeadlockDetector {
  */
 function hasNestedWait(run: RunState): boolean {
   if (!run.permits?.length) return false
-  // A run that waits for a limit of its own has not started, so only its ancestors' limits count.
-  if (isWaiter(run, WHOLE_RUN)) return run.ancestorLimits !== undefined
+  // A run that waits for a limit of its own has not started, so only its ancestors' limits count. So does an ordered
+  // limit, because runs from before it became ordered may acquire it after the limit that this run waits for.
+  if (isWaiter(run, WHOLE_RUN)) return run.ancestorLimits !== undefined || orderedPermitOf(run)?.grant !== undefined
   return heldLimitsOf(run).length > 0 && indexOf(run).size('waitingForPermit') > 0
 }
 

@@ -1,0 +1,37 @@
+/** Finds out what a run that waits for a limit is waiting for. It reads the store, so no host is needed. */
+import type { Holdfast } from '../../../../client/types.js'
+import { shardNumber } from '../../../model/entity/rows.js'
+import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
+import type { LimiterState } from '../../../model/limit/state.js'
+import type { RunStatus } from '../../../model/workflow/api/types.js'
+import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
+import { readRunIfPresent } from '../values/liveness.js'
+import { readLimiter } from './limits.js'
+import { readEntityTypes } from './lists.js'
+
+const HOLDERS_READ_MAX = 3
+
+/** A run that holds a permit. It has no status if it cannot be read, as just after its deletion. */
+export interface LimitHolder {
+  readonly workflow: string
+  readonly id: string
+  readonly status: RunStatus | undefined
+}
+
+/** Explains a wait for a limit that has no holder. */
+export const NO_HOLDER_ADVICE =
+  "No run holds it. Unless its rate is used up, the request for this run's permit has not arrived: see holdfast outbox list. If the entity or consumer that started the run is gone for good, cancel the run, and restart it."
+
+/** Returns the first few holders of the limiter with this id, which is `name` or `name/key`. */
+export async function readLimitHolders(db: Holdfast, app: string, limit: string): Promise<LimitHolder[]> {
+  const shard = { app, type: LIMITER.type, number: shardNumber(limit, LIMITER.shards) }
+  const [limiter, types] = await Promise.all([readLimiter(db, { shard, id: limit }), readEntityTypes(db, [app])])
+  const entityTypes = new Map(types.map((row) => [row.type, row]))
+  const permits = [...(limiter.state as LimiterState).holders.keys()].slice(0, HOLDERS_READ_MAX)
+  return Promise.all(
+    permits.map(parsePermitName).map(async ({ workflow, id }) => {
+      const run = await readRunIfPresent({ db, app, entityTypes }, workflow, id).catch(skipOtherFormat)
+      return { workflow, id, status: run?.status }
+    }),
+  )
+}
