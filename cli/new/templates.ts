@@ -30,6 +30,11 @@ export const TEMPLATES = {
     folder: 'examples/shop',
     scripts: { start: 'tsx main.ts' },
   },
+  webhooks: {
+    ...DEFAULTS,
+    summary: 'a webhook service with ordered, signed deliveries and a log',
+    folder: 'examples/webhooks',
+  },
   auction: {
     summary: 'an auction site in Next.js, with live bids and lists, and a payment',
     folder: 'examples/auction',

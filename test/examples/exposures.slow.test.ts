@@ -19,6 +19,7 @@ const TEMPLATES = [
   ['auction/backend/app.ts', 'default'],
   ['cards/http.ts', 'httpApi'],
   ['shop/api.ts', 'API'],
+  ['webhooks/app.ts', 'default'],
 ] as const
 
 /** Loads a template without its login, which would connect to a cluster. */

@@ -12,15 +12,16 @@ const LONG = { timeout: 120_000, interval: 200 }
 /** frameworks.full.test.ts installs and runs the template auction. */
 type SmallTemplate = Exclude<TemplateName, 'auction'>
 const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'auction') as SmallTemplate[]
-const TITLES = { minimal: 'Counter', agent: 'Support agent', arena: 'Arena', shop: 'Desk Goods' }
+const TITLES = { minimal: 'Counter', agent: 'Support agent', arena: 'Arena', shop: 'Desk Goods', webhooks: 'Webhooks' }
 const TARBALLS = ['holdfast', 'holdfast-server'].map((name) => `${name}-${packageVersion()}.tgz`)
 
-/** Each template is created by another kind of installation. */
+/** Each kind of installation creates a template. */
 const CREATORS: Record<SmallTemplate, () => string> = {
   minimal: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
   agent: () => join(projects.pnpm.path, 'node_modules/.bin/holdfast'),
   arena: () => `npx --yes ${TARBALLS.map((name) => `-p ${join(projects.npm.path, name)}`).join(' ')} holdfast`,
   shop: () => `node ${root}/cli/holdfast.mjs`,
+  webhooks: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
 }
 
 /** Follows the steps that `holdfast new` prints. */

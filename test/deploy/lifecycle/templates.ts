@@ -45,4 +45,13 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, 
       await expect.poll(() => page.textContent('#scores'), { interval: 200 }).toContain('ann')
     },
   },
+  webhooks: {
+    async expectToWork(page) {
+      // Nobody has been given a key.
+      await page.fill('#key', 'a guess')
+      await page.getByText('Sign in').click()
+      await page.getByText('Send your API key').waitFor()
+      expect(await statusOf(page, '/account/acme/endpoints')).toBe(401)
+    },
+  },
 }

@@ -158,6 +158,20 @@ const TEMPLATES_AND_EXAMPLES: ExposingApp[] = [
     unusedIds: { checkout: 'ann/next' },
     open: [],
   },
+  {
+    file: 'examples/webhooks/app.ts',
+    callers: PLAIN,
+    async prepare(app, victim) {
+      await app.entity('account', victim).addEndpoint!('http://10.0.0.1/')
+      return { account: victim }
+    },
+    inputs: {
+      'account.call.addEndpoint': ['http://10.0.0.2/'],
+      'account.call.removeEndpoint': ['ep_1'],
+      'account.call.publish': ['order.paid', {}],
+    },
+    open: [],
+  },
 ]
 
 const SNIPPETS: ExposingApp[] = [

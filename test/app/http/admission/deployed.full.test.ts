@@ -27,7 +27,9 @@ import { type Answer, pathOf, type Target, TRANSPORTS, Visitor } from './visitor
 
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
-const NAMES = Object.keys(TEMPLATES) as TemplateName[]
+/** The template webhooks admits no guests. */
+type OpenTemplate = Exclude<TemplateName, 'webhooks'>
+const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'webhooks') as OpenTemplate[]
 /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
 const WITH_GATEWAY: TemplateName[] = NAMES.filter((name) => name !== 'shop')
 /** Generous, because the attacker shares the honest visitor's process, and the server's cores. */
@@ -87,7 +89,7 @@ interface Site {
   readonly rejection?: string
 }
 
-const SITES: Record<TemplateName, Site> = {
+const SITES: Record<OpenTemplate, Site> = {
   minimal: {
     view: () => ({ type: 'counter', id: 'visits', name: 'count' }),
     command: () => ({ type: 'counter', id: 'visits', name: 'add', args: '[1]' }),
