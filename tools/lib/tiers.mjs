@@ -98,6 +98,7 @@ export const ISOLATED = [
   'test/platform/console/*.{slow,full}.test.ts',
   // These change global state that Vitest cannot restore.
   'test/adapters/frameworks.slow.test.ts',
+  'test/examples/webhooks.slow.test.ts',
   'test/store/storage/leveldb-files.*.test.ts',
   // This counts the objects on the heap, which takes minutes among those of other tests.
   'test/app/http/socket/uptime.full.test.ts',
