@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createApp, fn, graph, limit, type RunningApp } from '../../src/app/index.js'
+import { createApp, fn, graph, limit, type RunningApp, workflow } from '../../src/app/index.js'
 import { RunHandle } from '../../src/app/runtime/caller/run.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
@@ -18,6 +18,10 @@ const waits = graph('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
 const parent = graph('parent', { shards: 1 }, (w) => w.child(waits, undefined))
 const perTenant = limit('per-tenant', { concurrency: 1, perKey: true })
 const serial = graph('serial', { shards: 1, limit: perTenant }, (w) => w.waitForSignal('go'))
+const inOrder = limit('in-order', { concurrency: 1, ordered: true })
+const refused = workflow('refused', { shards: 1, limit: inOrder }, (ctx) =>
+  ctx.step('send', { maxAttempts: 1 }, () => Promise.reject(new Error('no'))),
+)
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -26,7 +30,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await createApp(cluster.db, {
     name: 'shop',
-    workflows: [greet, streams, serial, waits, parent],
+    workflows: [greet, streams, serial, waits, parent, refused],
     watchdogTimeout: 0,
     logger: toLeveledLogger(silentLogger),
   })
@@ -124,4 +128,11 @@ describe('holdfast workflow', () => {
   ])('%s is a usage error', async (line, message) => {
     expect(await holdfast(`workflow ${line}`)).toMatchObject({ exit: 2, err: expect.stringContaining(message) })
   })
+})
+
+it('describe names the stuck run that holds an ordered limit', async () => {
+  for (const id of ['first', 'second']) await app.start(refused, undefined, { id })
+  const advice = async () => (await holdfast('workflow describe refused/second')).err
+  await expect.poll(advice, WAIT).toContain('The limit in-order is held by refused/first (stuck). A stuck run keeps')
+  expect((await holdfast('limit list in-order')).out).toMatch(/in-order +1, ordered +1 +1\n/)
 })

@@ -13,6 +13,7 @@ import {
   workflow,
 } from '../../../src/app/index.js'
 import { ON_PURPOSE } from '../entities/model.js'
+import type { OrderedWorkload } from '../workflows/ordered.js'
 import type { Oracle } from './oracle.js'
 import { type Release, VERSIONS } from './releases.js'
 import { defineSubscription } from './subscription.js'
@@ -41,14 +42,23 @@ export interface Exports {
   readonly fanout: Workflow<Errand>
 }
 
+interface CodeOptions {
+  readonly shards: number
+  readonly scheduledTarget: Target
+  /** Null in the seeds that have no ordered starts. */
+  readonly ordered: OrderedWorkload | null
+}
+
 export class Code {
   readonly #oracle: Oracle
   readonly #shards: number
+  readonly #ordered: OrderedWorkload | null
   readonly #scheduled: { readonly target: Target; readonly value: Sent }
 
-  constructor(oracle: Oracle, { shards, scheduledTarget }: { shards: number; scheduledTarget: Target }) {
+  constructor(oracle: Oracle, { shards, scheduledTarget, ordered }: CodeOptions) {
     this.#oracle = oracle
     this.#shards = shards
+    this.#ordered = ordered
     this.#scheduled = { target: scheduledTarget, value: newValue('scheduled') }
   }
 
@@ -62,6 +72,7 @@ export class Code {
     return [
       ...versions.flatMap(({ targets, relay, fanout, book }) => [...Object.values(targets), relay, fanout, book]),
       ...this.#defineDesk(newest),
+      ...(this.#ordered?.definitions(listed) ?? []),
       schedule('yearly', { cron: '0 0 29 2 *', overlap: 'allow', input }, newest.targets[target]),
     ]
   }

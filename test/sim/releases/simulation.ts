@@ -7,6 +7,7 @@ import { ON_PURPOSE } from '../entities/model.js'
 import { type EntityPlan, LARGE_CACHES } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
+import { OrderedWorkload } from '../workflows/ordered.js'
 import { settles } from '../workflows/simulation.js'
 import { Code, TARGETS, type Target } from './code.js'
 import { Oracle } from './oracle.js'
@@ -22,6 +23,8 @@ const RELEASE_MS = 2_600
 const ENDLESS_RUNS = 2
 /** So many consecutive seeds share the paths among them. */
 const SEEDS_FOR_ALL_PATHS = 6
+/** One in so many seeds also has ordered starts. Their limiters' shards make a seed slower. */
+const SEEDS_PER_ORDERED = 5
 const SETTLE_TIMEOUT_MS = 40_000
 const EXPECTED_LINES = [
   new RegExp(ON_PURPOSE),
@@ -78,6 +81,7 @@ class Simulation {
   readonly #random: SeededRandom
   readonly #oracle: Oracle
   readonly #code: Code
+  readonly #ordered: OrderedWorkload | null
   readonly #team: Team
   readonly #releases: number
   readonly #paths: readonly (readonly [string, Path])[]
@@ -92,7 +96,13 @@ class Simulation {
     this.#random = world.cluster.random.fork('paths')
     this.#oracle = new Oracle(world)
     this.#scheduledTarget = this.#random.pick(TARGETS)
-    this.#code = new Code(this.#oracle, { shards: world.plan.shards, scheduledTarget: this.#scheduledTarget })
+    const hasOrdered = seed % SEEDS_PER_ORDERED === 0
+    this.#ordered = hasOrdered ? new OrderedWorkload(world, { bursts: 3, runsPerBurst: 3 }) : null
+    this.#code = new Code(this.#oracle, {
+      shards: world.plan.shards,
+      scheduledTarget: this.#scheduledTarget,
+      ordered: this.#ordered,
+    })
     this.#team = new Team(world, this.#oracle, this.#code)
   }
 
@@ -110,9 +120,13 @@ class Simulation {
     const db = world.cluster.client()
     const app = await fleet.start()
     this.#startSenders({ world, app, oracle: this.#oracle, code: this.#code, team: this.#team })
+    const ordered = this.#ordered
+    if (ordered !== null) this.#startOrdered(ordered, app)
     await fleet.run(db, () => this.#team.work(fleet, app, this.#releases))
     this.#oracle.isOver = true
-    if (await settles(world, app, [this], SETTLE_TIMEOUT_MS)) await fleet.finish(db, EXPECTED_LINES)
+    if (!(await settles(world, app, ordered === null ? [this] : [this, ordered], SETTLE_TIMEOUT_MS))) return
+    ordered?.verify()
+    await fleet.finish(db, EXPECTED_LINES)
   }
 
   async unfinishedWork(app: App): Promise<string[]> {
@@ -127,6 +141,11 @@ class Simulation {
       }
     }
     return work
+  }
+
+  #startOrdered(ordered: OrderedWorkload, app: App): void {
+    this.#busy.add('the ordered runs')
+    this.#world.spawn(ordered.drive(app).then(() => this.#busy.delete('the ordered runs')))
   }
 
   #startSenders(deps: SenderDeps): void {

@@ -1,5 +1,6 @@
 import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
 import { runSuite } from '../entities/suite.js'
+import { ORDERED_EVENTS } from './ordered.js'
 import { randomWorkflowPlan, smallLimits } from './simulation.js'
 
 const HISTORY_EVENT_TYPES =
@@ -17,6 +18,7 @@ await runSuite({
     'entities deleted',
     'parent outages',
     'limited attempts',
+    ...ORDERED_EVENTS,
     ...['large values compared', 'large values swept'],
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...['task: crash', 'task: block', 'task: restart'],

@@ -1,7 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { fn, graph, type Limit, limit, task, workflow } from '../../../../src/app/index.js'
+import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
 import { testEntity } from '../../../../src/testing/index.js'
-import { errorOf, scenario } from '../entities/fixtures.js'
+import { errorOf, scenario, suspend } from '../entities/fixtures.js'
 import { inOrder, OrderedApp, range } from './ordered-fixtures.js'
 
 it('runs a burst of starts by an entity in order', () => {
@@ -13,10 +14,31 @@ it('runs a burst of starts by an entity in order', () => {
   })
 })
 
+it('answers a start only once its run has a place, even if the limiter is slow', () => {
+  const t = new OrderedApp()
+  const body = async () => {
+    await suspend(t.cluster, genericLimiter as never, 'in-order/k')
+    const onStarted = vi.fn()
+    const start = t.app.start(t.deliver, { n: 0, key: 'k' }).then(onStarted)
+    await t.sleep(12_000)
+    expect(onStarted).not.toHaveBeenCalled()
+    await t.app.resumeEntity(genericLimiter.type, 'in-order/k')
+    await start
+    await t.expectOrder([0])
+  }
+  return t.run(body, { hosts: [t.modules] })
+})
+
 it('shows a unit test only the start that the entity has sent', () => {
   const sender = testEntity(new OrderedApp().Sender)
   sender.call.add([{ n: 0 }])
   expect(sender.messages).toMatchObject([{ type: 'deliver', name: 'start' }])
+})
+
+it('lets one command make 2,000 ordered starts', () => {
+  const sender = testEntity(new OrderedApp().Sender)
+  sender.call.add(range(0, 2_000).map((n) => ({ n })))
+  expect(sender.messages).toHaveLength(2_000)
 })
 
 describe('where no order can be kept', () => {

@@ -1,0 +1,11 @@
+breaks: the request for a place leaves only once the start has been answered
+standsFor: a run that has missed its turn, and waits for ever
+killedBy:
+  simulation: releases
+  seed: 5
+edits:
+  - file: src/app/runtime/owner/outbox.ts
+    text: |-
+      return after !== undefined && messages.has(after) &&
+    replacement: |-
+      return after === '' && messages.has(after) &&
