@@ -14,9 +14,10 @@ export async function listDeliveries(app: App, account: string, status?: RunStat
 async function describeDelivery(app: App, id: string) {
   const { input, status, waitingFor, startedAt, steps } = await app.getRun(deliver, id).describe()
   const { endpoint, body } = input as Delivery
-  const { failures = 0, error, dueAt } = steps.find(({ name }) => name === 'post') ?? {}
+  const { failures = 0, failure, dueAt } = steps.find(({ name }) => name === 'post') ?? {}
   const type: string = JSON.parse(body).type
-  return { id, type, endpoint, startedAt, status: waitingFor ? 'queued' : status, failures, error, retryAt: dueAt }
+  const attempts = { failures, error: failure?.message, retryAt: dueAt }
+  return { id, type, endpoint, startedAt, status: waitingFor ? 'queued' : status, ...attempts }
 }
 
 /** Skips the delay of a delivery that is being retried. One that has failed is sent again, after those that are queued. */
