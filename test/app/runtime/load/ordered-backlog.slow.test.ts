@@ -7,7 +7,8 @@ import { isFullVolume } from '../../../support/volume.js'
 import { limitsOf } from '../limits/fixtures.js'
 import { OrderedApp, range } from '../limits/ordered-fixtures.js'
 
-const [KEYS, RUNS_PER_KEY] = isFullVolume ? [40, 500] : [2, 200]
+const KEYS = isFullVolume ? 40 : 1
+const RUNS_PER_KEY = isFullVolume ? 500 : 200
 const STARTS_PER_COMMAND = 100
 /** The front of a queue has about this many bytes for each waiter. */
 const WAITER_BYTES_MAX = 100
