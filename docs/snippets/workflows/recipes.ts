@@ -1,5 +1,5 @@
 /** The code of docs/guides/workflow-recipes.md. Its tests are in test/app/runtime/workflows: temporal and endings. */
-import { type App, RejectedError, RetryAfter, workflow } from 'holdfast/app'
+import { type App, entity, limit, RejectedError, RetryAfter, workflow } from 'holdfast/app'
 
 /** Stands for other systems. Tests replace its method. */
 export const api = {
@@ -110,17 +110,31 @@ export const importPages = workflow('import-pages', async (ctx, page: number) =>
   return ctx.continueAsNew(page + 1)
 })
 
-export const mailbox = workflow('mailbox', async (ctx) => {
-  while (!ctx.shouldContinueAsNew) {
-    const text = await ctx.waitForSignal<string>('message')
-    await ctx.step('deliver', () => api.post(`deliver ${text}`))
-  }
-  return ctx.continueAsNew()
-})
-
-export async function enqueue(app: App, user: string, text: string): Promise<void> {
-  await app.start(mailbox, undefined, { id: user, withSignal: { name: 'message', data: text } })
+export interface Message {
+  readonly user: string
+  readonly text: string
 }
+
+const perUser = limit('per-user', { concurrency: 1, perKey: true, ordered: true })
+
+export const deliver = workflow(
+  'deliver',
+  { limit: ({ user }: Message) => perUser.key(user) },
+  (ctx, { text }: Message) => ctx.step('deliver', () => api.post(`deliver ${text}`)),
+)
+
+export const Mailbox = entity(
+  'mailbox',
+  { initialState: () => ({ count: 0 }), events: { added: (state) => state.count++ } },
+  {
+    commands: {
+      add(ctx, text: string) {
+        ctx.emit('added')
+        ctx.send(deliver, ctx.scopedId(`message-${ctx.state.count}`)).start({ user: ctx.id, text })
+      },
+    },
+  },
+)
 
 export const digest = workflow('digest', async (ctx, user: string) => {
   const texts: string[] = []

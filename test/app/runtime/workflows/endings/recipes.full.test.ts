@@ -62,14 +62,12 @@ describe('past its first round,', () => {
       expect([await roundOf(run), requests.length, new Set(requests).size]).toEqual([1, count, count])
     }))
 
-  it('mailbox delivers every message in order', () =>
-    withRecipes(async (world) => {
-      const { app, cluster, requests } = world
-      const texts = upTo(ROUND_STEPS / 2 + 100).map(String)
-      for (const text of texts) await untilAccepted(world, () => recipes.enqueue(app, 'ann', text))
+  it('Mailbox delivers a burst of messages in order', () =>
+    withRecipes(async ({ app, cluster, requests }) => {
+      const texts = upTo(300).map(String)
+      await Promise.all(texts.map((text) => app.entity(recipes.Mailbox, 'ann').add(text)))
       await cluster.clock.sleep('1m')
       expect(requests).toEqual(texts.map((text) => `deliver ${text}`))
-      expect(await roundOf(app.getRun(recipes.mailbox, 'ann'))).toBe(1)
     }))
 
   it('auction closes once, at its last deadline', () =>

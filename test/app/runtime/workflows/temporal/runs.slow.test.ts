@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { enqueue, importPages, importRow, mailbox } from '../../../../../docs/snippets/workflows/recipes.js'
+import { importPages, importRow } from '../../../../../docs/snippets/workflows/recipes.js'
 import { NonRetryableError, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { onSharedCluster, post } from './fixtures.js'
 
@@ -49,9 +49,12 @@ pattern(
 )
 
 pattern('mutex: the first signal starts the run', async ({ app, host, pass, requests }) => {
+  const mailbox = workflow('mailbox', async (ctx) => {
+    for (;;) await ctx.step('deliver', post(`deliver ${await ctx.waitForSignal<string>('message')}`))
+  })
   await host(mailbox)
-  await enqueue(app, 'ann', 'a')
-  await enqueue(app, 'ann', 'b')
+  for (const data of ['a', 'b'])
+    await app.start(mailbox, undefined, { id: 'ann', withSignal: { name: 'message', data } })
   await pass(1)
   expect(requests).toEqual(['deliver a', 'deliver b'])
 })
