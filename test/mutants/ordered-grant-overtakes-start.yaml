@@ -1,8 +1,8 @@
 breaks: the request for a place leaves only once the start has been answered
 standsFor: a run that has missed its turn, and waits for ever
 killedBy:
-  simulation: releases
-  seed: 5
+  test: test/app/runtime/limits/ordered
+  title: starts whose version has no host hold back their keys, and no other
 edits:
   - file: src/app/runtime/owner/outbox.ts
     text: |-
