@@ -73,22 +73,40 @@ it('a step that has found no memory starts once there is some, while an earlier 
     recover = resolve
   })
   const send = fn('send', { ...ONE_SHARD, timeout }, () => recovered)
-  const hedged = workflow('hedged', ONE_SHARD, (ctx) =>
+  const never = () => new Promise<string>(() => {})
+  const hedged = workflow('hedged', ONE_SHARD, (ctx, hasFallback: boolean) =>
     Promise.race([
-      ctx.step('primary', { timeout }, () => new Promise<string>(() => {})),
-      ctx.step('fallback', () => 'fallback'),
+      ctx.step('primary', { timeout }, never),
+      ctx.step('fallback', { timeout }, () => (hasFallback ? 'fallback' : never())),
     ]).then((winner) => ctx.publish('winner', winner)),
   )
   const body = async ({ app, cluster }: Scenario) => {
-    await Promise.all(upTo(10).map(() => app.start(send)))
-    const run = await app.start(hedged)
+    await Promise.all(upTo(30).map(() => app.start(send)))
+    // This is the one function that needs no memory for its further steps.
+    await app.start(hedged, false)
+    const run = await app.start(hedged, true)
     await cluster.clock.sleep('500ms')
     expect(await run.query('winner')).toBeUndefined()
     recover()
     await cluster.clock.sleep('1s')
     expect(await run.query('winner')).toBe('fallback')
   }
-  return withHost([send, hedged], body, { ...PRODUCTION, limits: { jobBytesMax: 100 * KiB } })
+  return withHost([send, hedged], body, { ...PRODUCTION, limits: { jobBytesMax: 300 * KiB } })
+})
+
+it('a host that is full of steps that wait for their fallbacks runs those', () => {
+  const untilAborted = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
+  const hedged = workflow('hedged', ONE_SHARD, (ctx) =>
+    ctx.race(
+      () => ctx.step('primary', { timeout }, ({ signal }) => untilAborted(signal).then(() => signal.throwIfAborted())),
+      () => ctx.sleep('patience', '1s').then(() => ctx.step('fallback', () => 'fallback')),
+    ),
+  )
+  const body = async ({ app }: Scenario) => {
+    const results = await Promise.all(upTo(20).map(() => app.invoke(hedged, undefined, { timeout: '1m' })))
+    expect(results).toEqual(upTo(20).map(() => 'fallback'))
+  }
+  return withHost([hedged], body, { ...PRODUCTION, limits: { jobBytesMax: 100 * KiB } })
 })
 
 describe('a task with large arguments', () => {
