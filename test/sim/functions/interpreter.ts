@@ -90,6 +90,8 @@ export class Interpreter {
     const steps = this.#steps
     const root = { steps, path: '' }
     if (hasRendezvous) await this.#rendezvous()
+    // A handler gets its queued signals at once, and must not wait for a signal whose handler is set next.
+    for (const [message] of handlers) this.#listening.add(message)
     for (const [message, handler] of handlers) this.#listen(message, handler, root)
     const evaluated = this.#evaluate(body, root)
     const sum = await (catches ? evaluated.catch(() => -1) : evaluated)
