@@ -39,16 +39,22 @@ export interface LogRow {
 const FIRST_PAGE_ROWS = 24
 const PAGE_ROWS_MAX = 1_000
 const TAIL_ATTEMPTS_MAX = 10
+/** `readLogEnd` reads a log whole if it is smaller than this. */
+const SHORT_LOG = { rows: 64, bytes: 256 * 1024 }
 
 /**
  * Yields rows from revision `upTo` backward, each snapshot after its commit. Without `upTo`, it starts with the
  * suspension row, if there is one, and then the newest commit.
  */
-export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: number): AsyncGenerator<LogRow> {
+export async function* rowsNewestFirst(
+  db: Holdfast,
+  entity: EntityKey,
+  { upTo, firstPageRows = FIRST_PAGE_ROWS }: { upTo?: number | undefined; firstPageRows?: number } = {},
+): AsyncGenerator<LogRow> {
   // Keys contain the negated revision, so a forward scan returns the newest commit first and ends at revision 0.
   const end = keys.commit(entity, 0)
   let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
-  for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
+  for (let limit = firstPageRows; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
     let count = 0
     for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
       yield logRowOf(key as RowKey, value, version)
@@ -89,7 +95,7 @@ export interface StoredEntity {
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await tailOfRows(entity, rowsNewestFirst(db, entity, upTo))
+      return await tailOfRows(entity, rowsNewestFirst(db, entity, { upTo }))
     } catch (error) {
       // Between two pages, a newer snapshot may have been written and the older rows trimmed.
       if (!(error instanceof LogTrimmedError) || upTo !== undefined || attempt === TAIL_ATTEMPTS_MAX) throw error
@@ -97,13 +103,36 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
   }
 }
 
+/** The newest rows of a log, in the order of their keys. They are enough to load the entity. */
+export interface LogEnd {
+  readonly rows: readonly LogRow[]
+  /** Whether the log has no other rows. */
+  readonly isWhole: boolean
+}
+
+/** Reads a short log whole, with one scan. Of a longer one, it reads at least back to the last snapshot. */
+export async function readLogEnd(db: Holdfast, entity: EntityKey): Promise<LogEnd> {
+  const rows: LogRow[] = []
+  let bytes = 0
+  let hasSnapshot = false
+  for await (const row of rowsNewestFirst(db, entity, { firstPageRows: SHORT_LOG.rows })) {
+    rows.push(row)
+    bytes += row.bytes.length
+    hasSnapshot ||= row.rowType === 'snapshot'
+    if (hasSnapshot && (rows.length >= SHORT_LOG.rows || bytes >= SHORT_LOG.bytes)) return { rows, isWhole: false }
+  }
+  return { rows, isWhole: true }
+}
+
 /**
  * Like `readTail`, but includes the whole outbox. Messages that do not fit into a snapshot are in separate overflow
  * rows, which change as messages are delivered. So the result is exact only if the entity commits nothing meanwhile, as
  * when its owner loads it.
+ *
+ * @param log - The end of the log, if it has been read since the entity's last commit.
  */
-export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {
-  const stored = await readTail(db, entity)
+export async function readEntity(db: Holdfast, entity: EntityKey, log?: LogEnd): Promise<StoredEntity> {
+  const stored = await (log === undefined ? readTail(db, entity) : tailOfRows(entity, log.rows))
   const { tail } = stored
   if (tail?.snapshot.overflowCount === undefined) return stored
   const start = keys.index(entity.shard, 'outbox', entity.id)
@@ -187,4 +216,13 @@ export function trimmedError(
 export function logRowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
   const { rowType, revision } = parseLogKey(key)
   return { rowType, revision, bytes, version }
+}
+
+/** Returns the commits and snapshots among the rows with their keys, oldest first, and each snapshot before its commit. */
+export function storedRowsOf(entity: EntityKey, { rows }: LogEnd): { key: RowKey; version: number }[] {
+  const logged = rows.filter(({ rowType }) => rowType !== 'suspension').reverse()
+  return logged.map(({ rowType, revision, version }) => ({
+    key: rowType === 'commit' ? keys.commit(entity, revision) : keys.snapshot(entity, revision),
+    version,
+  }))
 }

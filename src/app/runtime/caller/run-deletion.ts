@@ -94,7 +94,7 @@ class TreeDeletion {
   async *#loggedChildren({ key, tail }: StoredRun): AsyncGenerator<EntityKey> {
     const { db, directory } = this.#context
     let oldestRevision = 0
-    for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, tail.revision)) {
+    for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, { upTo: tail.revision })) {
       oldestRevision = revision
       const { sends = [] } = rowType === 'commit' ? decode<StoredCommit>(bytes) : {}
       for (const { type, to } of sends.filter(({ name }) => name === 'startChild')) {

@@ -226,7 +226,7 @@ function pendingTable(pending: PendingWork, failures: readonly EntityFailure[]):
 }
 
 async function readHistory({ db }: ConsoleRequest, key: EntityKey, upTo: number) {
-  const page = await firstPage(rowsNewestFirst(db, key, upTo))
+  const page = await firstPage(rowsNewestFirst(db, key, { upTo }))
   const rows = page.rows.flatMap(({ rowType, revision, bytes }): HistoryRow[] =>
     rowType === 'commit' ? [{ revision, commit: decodeCommit(bytes) }] : [],
   )

@@ -49,6 +49,7 @@ export type JournalEntry = StoredTurn | Withdrawal
 /** The answers to updates must outlive their rounds, so they are stored under a round number that no round has. */
 export const ANSWERS_ROUND = -1
 
+/** A new kind of row must also be known to `journalKeysWrittenBy`, or retention would leave it behind. */
 export const journalKeys = {
   /** The prefix of all journals of a run id. */
   all: ({ shard, id }: EntityKey): RowKey => keys.index(shard, 'journal', id),

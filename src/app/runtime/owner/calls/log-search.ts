@@ -122,7 +122,7 @@ async function scanLog(
   const issuedAtMin = earliestIssueTime(calls)
   // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
   const trustedIssuedAtMin = earliestIssueTime(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
-  for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, upToRevision)) {
+  for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, { upTo: upToRevision })) {
     if (rowType !== 'commit') continue
     const { timeMs, call, outcome, isFirst, erased } = decode<StoredCommit>(bytes)
     if (erased !== undefined) {

@@ -21,6 +21,13 @@ interface Redaction {
    * cannot tell whether it ran.
    */
   readonly callsMax: number
+  /** Set if the log is known to have no earlier commit, which saves a scan. */
+  readonly isOldest?: boolean
+}
+
+interface NumberedCommit {
+  readonly revision: number
+  readonly commit: StoredCommit
 }
 
 /**
@@ -34,23 +41,28 @@ export async function redactCommit(shard: CleanedShard, entity: EntityKey, redac
   const commit = stored.value
   const isDone = commit.erased !== undefined && commit.erased.calls.length <= redaction.callsMax
   if (isDone) return
-  const calls = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
+  const { revision, callsMax, isOldest } = redaction
+  const calls = isOldest
+    ? await summarizeCalls([{ revision, commit }], callsMax)
+    : await shard.fetch(() => summarizeCalls(commitsNewestFirst(shard, entity, revision), callsMax))
   const erased = { ...calls, version: commit.erased?.version ?? stored.version }
   write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies StoredCommit) }])
   await shard.commits.flushed()
 }
 
-/** Collects the hashes of call ids from `revision` backward, and the time after which that list is complete. */
+async function* commitsNewestFirst({ host }: CleanedShard, entity: EntityKey, upTo: number) {
+  for await (const { rowType, revision, bytes } of rowsNewestFirst(host.ports.db, entity, { upTo }))
+    if (rowType === 'commit') yield { revision, commit: decode<StoredCommit>(bytes) }
+}
+
+/** Collects the hashes of call ids from the newest commit backward, and the time after which that list is complete. */
 async function summarizeCalls(
-  { host }: CleanedShard,
-  entity: EntityKey,
-  { revision: upTo, callsMax }: Redaction,
+  commits: AsyncIterable<NumberedCommit> | Iterable<NumberedCommit>,
+  callsMax: number,
 ): Promise<ErasedCalls> {
   const calls: number[] = []
   let afterMs = Number.MAX_SAFE_INTEGER
-  for await (const { rowType, revision, bytes } of rowsNewestFirst(host.ports.db, entity, upTo)) {
-    if (rowType !== 'commit') continue
-    const commit = decode<StoredCommit>(bytes)
+  for await (const { revision, commit } of commits) {
     // A commit that was blanked before stands for all the calls whose hashes it has.
     const added = commit.erased?.calls ?? (commit.call === undefined ? [] : [hash(commit.call.id)])
     afterMs = commit.timeMs
