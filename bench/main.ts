@@ -3,7 +3,16 @@
 // reads without leases. Every round starts each system afresh, and the median round is reported.
 import { runCommand, type Scope } from '../jepsen-like-tests/runner/command.js'
 import { type Cost, measureCost } from './lib/costs.js'
-import { callOf, fill, KEY_STRIDE, type Measurement, measureColdStart, measureLoad } from './lib/load.js'
+import {
+  callOf,
+  fill,
+  KEY_STRIDE,
+  type Measurement,
+  measureColdStart,
+  measureLoad,
+  WARM_UP_CALLS,
+  warmUp,
+} from './lib/load.js'
 import { medianBy, printTable, sendResults } from './lib/report.js'
 import { parseSystems, type System, systems } from './lib/systems.js'
 
@@ -11,6 +20,7 @@ interface Row extends Measurement, Partial<Cost> {
   readonly system: string
   readonly op: string
   readonly concurrency: number
+  readonly coldPerSecond?: number
   /** The rate relative to that of the same operation in the same round, on a warm cluster with a single range. */
   readonly ratio?: number
   /** With many ranges, how many each node led at the end. */
@@ -27,6 +37,7 @@ interface Options {
 
 const OPERATION_NAMES = { put: 'put', get: 'get', leaseGet: 'get, leader lease' } as const
 const MANY_RANGES_CONCURRENCY = 64
+const WARM_UP_CONCURRENCY = 64
 
 await runCommand(
   {
@@ -43,7 +54,7 @@ await runCommand(
       json: 'print JSON',
     },
     secondsMax: ({ rounds, seconds, ranges }) =>
-      120 + rounds * ((systems.length + 1) * (80 + 10 * seconds) + ranges / 5),
+      120 + rounds * ((systems.length + 1) * (200 + 10 * seconds) + ranges / 5),
   },
   async ({ compare, systems: systemNames, 'single-caller': singleCaller, rounds, seconds, ranges, json }, scope) => {
     const options = { singleCaller, seconds, ranges }
@@ -75,8 +86,10 @@ async function measureSystem(system: System, { seconds, singleCaller }: Options,
     for (const op of ['put', 'get', 'leaseGet'] as const) {
       if (client[op] === undefined) continue
       const call = callOf(client, op)
-      for (const concurrency of singleCaller ? [1] : system.concurrencyLevels) {
-        const measurement = await measureLoad({ concurrency, call }, seconds)
+      if (singleCaller) await warmUp({ concurrency: WARM_UP_CONCURRENCY, call }, WARM_UP_CALLS.store)
+      // The heaviest load comes first, because a lone caller's warm-up relies on it.
+      for (const concurrency of singleCaller ? [1] : system.concurrencyLevels.toReversed()) {
+        const measurement = await measureLoad({ concurrency, call }, { warmUpCalls: WARM_UP_CALLS.store, seconds })
         const cost = singleCaller ? await measureCost((n) => call(n * KEY_STRIDE), pids) : {}
         rows.push({ system: system.name, op: OPERATION_NAMES[op], concurrency, ...measurement, ...cost })
       }
@@ -104,8 +117,7 @@ async function measureRanges(
     const rows: Row[] = []
     for (const op of ['put', 'get'] as const) {
       const call = callOf(client, op)
-      await measureLoad({ concurrency: 1, call }, seconds)
-      const measurement = await measureLoad({ concurrency, call }, seconds)
+      const measurement = await measureLoad({ concurrency, call }, { warmUpCalls: WARM_UP_CALLS.store, seconds })
       const leaders = await countLeaders?.()
       const row = { system: system.name, op: `${op}, ${ranges} ranges`, concurrency, ...measurement, leaders }
       rows.push(relativeTo(op, row, singleRange))
@@ -136,6 +148,7 @@ function printRows(rows: readonly Row[], { singleCaller }: Options): void {
     op: 'operation',
     concurrency: 'concurrency',
     perSecond: 'per second',
+    coldPerSecond: 'cold',
     p50Ms: 'p50 ms',
     p99Ms: 'p99 ms',
     ratio: 'ratio to warm, 1 range',

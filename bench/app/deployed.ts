@@ -4,14 +4,13 @@ import { THIS_BUILD } from '../../jepsen-like-tests/cluster/builds.js'
 import { runCommand, Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { installBaseline, installBuild, type Project } from '../lib/deployed/project.js'
 import { type AppServer, SETTLE_MS, startDeployed, startDev, startHono } from '../lib/deployed/servers.js'
+import { type Extent, WARM_UP_CALLS, warmUpWith } from '../lib/load.js'
 import { findPostgres } from '../lib/postgres-server.js'
 import { anonymousBytes, cpuSeconds, withChildren } from '../lib/process-stats.js'
 import { median, printTable } from '../lib/report.js'
 import { alternate, type RoundOptions, takeSample } from '../lib/rounds.js'
 
 const PARTS = ['memory', 'starts', 'commands', 'runs', 'saves']
-/** At first, V8 spends more CPU time on compiling a host than on running it. */
-const WARM_UP_SECONDS = 18
 
 /** What one round has measured, by the label of its row. */
 type Figures = Readonly<Record<string, number>>
@@ -34,7 +33,7 @@ await runCommand(
       rounds: { value: 5, min: 1, max: 50, about: 'number of rounds; the median is reported' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement of commands and runs' },
     },
-    secondsMax: ({ rounds, seconds }) => 900 + rounds * (60 + 6 * seconds),
+    secondsMax: ({ rounds, seconds }) => 1_200 + rounds * (60 + 6 * seconds),
   },
   async ({ compare, baseline, only, rounds, seconds }, scope) => {
     const parts = only.split(',')
@@ -66,15 +65,12 @@ async function measureServers(
   if (parts.includes('memory')) print('idle, after one command', new Map(all.map((each) => [each, [memoryOf(each)]])))
   if (parts.includes('starts')) {
     const measure = async (server: AppServer) => ({ 'ms to the answer': await server.timeColdStart() })
-    print('a cold start', await alternate(all, { rounds, warmUpRounds: 0 }, measure))
+    print('a cold start', await alternate(all, rounds, measure))
   }
   if (parts.includes('commands'))
-    print('a command, 64 callers', await measureCalls(all, 'add', { concurrency: 64, rounds, seconds }))
+    await compareCalls(all, 'add', { concurrency: 64, warmUpCalls: WARM_UP_CALLS.commands, rounds, seconds })
   if (parts.includes('runs'))
-    print(
-      'a run of three steps, 128 callers',
-      await measureCalls(deployed, 'run', { concurrency: 128, rounds, seconds }),
-    )
+    await compareCalls(deployed, 'run', { concurrency: 128, warmUpCalls: WARM_UP_CALLS.runs, rounds, seconds })
 }
 
 function memoryOf({ hostPid, pids }: AppServer): Figures {
@@ -82,9 +78,13 @@ function memoryOf({ hostPid, pids }: AppServer): Figures {
   return { 'MiB, host': anonymousBytes(hostPid) / 2 ** 20, 'MiB, all servers': allBytes / 2 ** 20 }
 }
 
-function measureCalls(servers: readonly AppServer[], operation: 'add' | 'run', options: RoundOptions) {
-  const warmUpRounds = Math.ceil(WARM_UP_SECONDS / options.seconds)
-  return alternate(servers, { rounds: options.rounds, warmUpRounds }, async ({ client, hostPid, pids }) => {
+async function compareCalls(
+  servers: readonly AppServer[],
+  operation: 'add' | 'run',
+  options: RoundOptions,
+): Promise<void> {
+  const { concurrency, warmUpCalls, rounds, seconds } = options
+  const measure = async ({ client, hostPid, pids }: AppServer, extent: Extent): Promise<Figures> => {
     let calls = 0
     const call = (n: number) => {
       calls++
@@ -92,7 +92,10 @@ function measureCalls(servers: readonly AppServer[], operation: 'add' | 'run', o
     }
     const refusalsBefore = client.refusals
     const hostSecondsBefore = cpuSeconds(hostPid)
-    const { perSecond, p50Ms, p99Ms, serverCpuUs } = await takeSample({ call, serverPids: pids }, options)
+    const { perSecond, p50Ms, p99Ms, serverCpuUs } = await takeSample(
+      { call, serverPids: pids },
+      { ...extent, concurrency },
+    )
     return {
       'per second': perSecond,
       'p50 ms': p50Ms,
@@ -101,16 +104,21 @@ function measureCalls(servers: readonly AppServer[], operation: 'add' | 'run', o
       'CPU µs, host': (1e6 * (cpuSeconds(hostPid) - hostSecondsBefore)) / calls,
       'CPU µs, all servers': serverCpuUs,
     }
-  })
+  }
+  const title = `${operation === 'add' ? 'a command' : 'a run of three steps'}, ${concurrency} callers`
+  const cold = await alternate(servers, 1, (server) =>
+    warmUpWith((extent) => measure(server, extent), { calls: warmUpCalls, concurrency }),
+  )
+  print(`${title}, cold`, cold)
+  print(title, await alternate(servers, rounds, (server) => measure(server, { seconds })))
 }
 
 async function measureSaves(projects: readonly Project[], rounds: number, scope: Scope): Promise<void> {
-  const editors = []
+  const editors: { name: string; timeSave(): Promise<number> }[] = []
   for (const project of projects) editors.push({ name: project.name, timeSave: await startDev(project, scope) })
-  const samples = await alternate(editors, { rounds, warmUpRounds: 1 }, async ({ timeSave }) => ({
-    'ms to the new answer': await timeSave(),
-  }))
-  print('a save in holdfast dev', samples)
+  const measure = async ({ timeSave }: (typeof editors)[number]) => ({ 'ms to the new answer': await timeSave() })
+  print('the first save in holdfast dev', await alternate(editors, 1, measure))
+  print('a later save', await alternate(editors, rounds, measure))
 }
 
 /** Prints the medians of each system, and the ratios of the first one to each other, which are taken within a round. */

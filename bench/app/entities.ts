@@ -9,7 +9,17 @@ import type { Holdfast } from '../../src/client/index.js'
 import { queryStatelessly, Table, tryBetStatelessly } from '../lib/apps/betting.js'
 import { startHost } from '../lib/host-process.js'
 import { FEW_ENTITIES, reportIndexes } from '../lib/indexes/report.js'
-import { forEachConcurrently, keyAt, type Load, type Measurement, measureLoad, VALUE } from '../lib/load.js'
+import {
+  forEachConcurrently,
+  keyAt,
+  type Load,
+  type Measurement,
+  measureFor,
+  measureLoad,
+  VALUE,
+  WARM_UP_CALLS,
+  type WarmMeasurement,
+} from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { median, printTable, sendResults } from '../lib/report.js'
 
@@ -17,8 +27,8 @@ const TABLES = 10_000
 const ids = Array.from({ length: TABLES }, (_, n) => `t-${n}`)
 
 type WorkloadName = keyof ReturnType<typeof createWorkloads>
-type Round = Record<WorkloadName, Measurement>
-export type EntityResults = readonly (Measurement & { readonly name: WorkloadName })[]
+type Round = Record<WorkloadName, WarmMeasurement>
+export type EntityResults = readonly (Measurement & { readonly name: WorkloadName; readonly coldPerSecond?: number })[]
 
 await runCommand(
   {
@@ -36,7 +46,7 @@ await runCommand(
         about: `entities in an index, from ${FEW_ENTITIES}; 0 skips this`,
       },
     },
-    secondsMax: ({ rounds }) => 900 + rounds * 200,
+    secondsMax: ({ rounds }) => 900 + rounds * 300,
   },
   async ({ rounds, seconds, entities, indexed }, scope) => {
     if (indexed > 0 && indexed < FEW_ENTITIES)
@@ -88,9 +98,11 @@ async function measureRounds(db: Holdfast, scope: Scope, { rounds, seconds }: { 
   while (measured.length < rounds) {
     const round: Partial<Round> = {}
     for (const [name, load] of Object.entries(loads)) {
-      // Touch every table first, so that it exists and is cached by the host or the nodes.
-      if (name.endsWith('tables')) await forEachConcurrently(TABLES, load.call)
-      round[name as WorkloadName] = await measureLoad(load, seconds)
+      // Touch every table first, so that it exists and is cached by the host or the nodes. Those calls are the coldest.
+      const isSpread = name.endsWith('tables')
+      const touching = isSpread ? await measureFor(load, { calls: TABLES }) : null
+      const measurement = await measureLoad(load, { warmUpCalls: WARM_UP_CALLS.commands, seconds })
+      round[name as WorkloadName] = { ...measurement, coldPerSecond: touching?.perSecond ?? measurement.coldPerSecond }
     }
     measured.push(round as Round)
     process.stderr.write(`round ${measured.length} of ${rounds} done\n`)
@@ -98,19 +110,31 @@ async function measureRounds(db: Holdfast, scope: Scope, { rounds, seconds }: { 
   return measured
 }
 
-/** Returns the median of each figure over all rounds. */
+/** Returns the median of each figure over all rounds. Only the first round is cold. */
 function mediansOf(rounds: readonly Round[]): EntityResults {
   const names = (Object.keys(rounds[0]!) as WorkloadName[]).sort()
   return names.map((name) => {
     const medianOf = (field: keyof Measurement): number => median(rounds.map((round) => round[name][field]))
-    return { name, perSecond: medianOf('perSecond'), p50Ms: medianOf('p50Ms'), p99Ms: medianOf('p99Ms') }
+    return {
+      name,
+      perSecond: medianOf('perSecond'),
+      p50Ms: medianOf('p50Ms'),
+      p99Ms: medianOf('p99Ms'),
+      coldPerSecond: rounds[0]![name].coldPerSecond,
+    }
   })
 }
 
 function printResults(results: EntityResults): void {
   printTable(
-    ['workload (concurrency 512 unless sequential)', 'per second', 'p50 ms', 'p99 ms'],
-    results.map(({ name, perSecond, p50Ms, p99Ms }) => [name, perSecond, p50Ms, p99Ms]),
+    ['workload (concurrency 512 unless sequential)', 'per second', 'cold', 'p50 ms', 'p99 ms'],
+    results.map(({ name, perSecond, coldPerSecond = '', p50Ms, p99Ms }) => [
+      name,
+      perSecond,
+      coldPerSecond,
+      p50Ms,
+      p99Ms,
+    ]),
   )
 }
 

@@ -182,10 +182,10 @@ function expectCount(count: number, expected: number): void {
   if (count !== expected) throw new Error(`a read has found ${count} entries; expected ${expected}`)
 }
 
-/** Makes the calls one after another, first to warm up. */
+/** Makes the calls one after another, first to warm up. The cold figures are only printed with the progress. */
 async function measureCalls(setup: Setup, what: string, calls: number, call: (n: number) => Promise<unknown>) {
   const callFrom = (first: number) => forEachConcurrently(calls, (n) => call(first + n), 1)
-  await callFrom(0)
+  await measure(setup, `${what}, cold`, calls, () => callFrom(0))
   return measure(setup, what, calls, () => callFrom(calls))
 }
 

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand, Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { Invoice, mapping, steps } from '../lib/apps/load.js'
+import { measureLoad } from '../lib/load.js'
 import { type Deployment, deployApp } from '../lib/overload/deployment.js'
 import { reconnectCrowd, type Visit, type VisitKind, Visitors } from '../lib/overload/visitors.js'
 import { printTable } from '../lib/report.js'
@@ -77,13 +78,13 @@ await runCommand(
     settings: {
       only: { value: Object.keys(CASES).join(), about: 'the cases to measure' },
       scaled: 'use the default scaling instead of one host',
-      'warm-up': { value: 18, min: 1, max: 60, about: 'seconds of load before the capacity is measured' },
+      'warm-up': { value: 5_000, min: 100, max: 100_000, about: 'calls before the capacity is measured' },
       items: { value: 6_000, min: 100, max: 10_000, about: 'size of a batch; the crowd has half as many pages' },
       seconds: { value: 24, min: 2, max: 120, about: 'duration of the highest surge; the others take a quarter' },
     },
-    secondsMax: ({ seconds }) => 1_200 + 4 * seconds,
+    secondsMax: ({ seconds }) => 1_800 + 4 * seconds,
   },
-  async ({ only, scaled, items, seconds, 'warm-up': warmUp }, outer) => {
+  async ({ only, scaled, items, seconds, 'warm-up': warmUpCalls }, outer) => {
     const names = only.split(',')
     if (!names.every((name) => name in CASES))
       throw new UsageError(`--only: expected some of ${Object.keys(CASES).join()}`)
@@ -93,9 +94,12 @@ await runCommand(
       const deployment = await deployApp({ module: 'load', isScaled: scaled }, scope)
       const visitors = new Visitors(deployment.url, VISITS[name] ?? 'call over http')
       scope.defer('the visitors', () => visitors.close())
-      await visitors.measureCapacity(warmUp)
-      const capacity = await visitors.measureCapacity(CAPACITY_SECONDS)
-      console.log(`${name}: offered load and goodput are multiples of the capacity, ${Math.round(capacity)} calls/s`)
+      const { perSecond: capacity, coldPerSecond } = await measureLoad(visitors.waitingCallers, {
+        warmUpCalls,
+        seconds: CAPACITY_SECONDS,
+      })
+      const capacities = `${capacity} calls/s (cold: ${coldPerSecond})`
+      console.log(`${name}: offered load and goodput are multiples of the capacity, ${capacities}`)
       const hosts = deployment.watchHosts()
       await CASES[name]!({ ...deployment, visitors, capacity, items, seconds })
       console.log(`hosts at the end: ${deployment.hostPids().length}`)

@@ -8,7 +8,7 @@ import { anonymousBytes } from '../lib/process-stats.js'
 import { Bots, fillRooms } from '../lib/realtime/bots.js'
 import { installColyseus, startColyseus } from '../lib/realtime/colyseus.js'
 import { startDeployed, startSelfManaged } from '../lib/realtime/holdfast.js'
-import { Meter } from '../lib/realtime/meter.js'
+import { Meter, totalCpu } from '../lib/realtime/meter.js'
 import { type IdleResult, printIdle, printRooms, type RoomsResult, summarizeRooms } from '../lib/realtime/report.js'
 import { LOBBY_PLAYERS, ROOM_PLAYERS } from '../lib/realtime/rules.js'
 import type { GameServer } from '../lib/realtime/server.js'
@@ -98,10 +98,13 @@ async function measureRooms({ db, start }: System, options: Options): Promise<Ro
   try {
     await bots.join(server, options.rooms)
     await waitUntil('all bots are playing', 60_000, async () => bots.arePlaying || null)
-    await sleep(1_000 * options['warm-up'])
+    // Rooms tick at a fixed rate, so a time is also a number of ticks and inputs.
+    const cold = options['warm-up'] > 0 ? await meter.measure(options['warm-up']) : null
     const endObservation = bots.observe()
     const usage = await meter.measure(options.seconds)
     const play = endObservation()
+    if (cold !== null)
+      console.log(`cores of all servers: ${totalCpu(cold).toFixed(2)} cold, ${totalCpu(usage).toFixed(2)} warm`)
     if (db === null) return { usage, play, writes: null, violations: [] }
     const writes = await StoreWrites.over(db, WRITES_SECONDS)
     await expectGoalToBeStored(db, bots)

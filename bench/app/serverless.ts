@@ -22,7 +22,7 @@ import type { Processes } from '../../src/platform/runner/ports.js'
 import { startRunner } from '../../src/platform/runner/runner.js'
 import config, { double } from '../lib/apps/serverless.js'
 import { startHost } from '../lib/host-process.js'
-import { measureLoad } from '../lib/load.js'
+import { measureWarmLoad, WARM_UP_CALLS, warmUp } from '../lib/load.js'
 import { cpuSeconds } from '../lib/process-stats.js'
 import { median, printTable } from '../lib/report.js'
 
@@ -129,13 +129,13 @@ async function measureThroughput(bench: Bench, rounds: number): Promise<string[]
     await withCaller(db, 'warm', async (deployed) => {
       const apps = { deployed, selfManaged }
       const order: (keyof typeof apps)[] = ['deployed', 'selfManaged']
-      // Warm up the nodes and this process, or the first app to be measured would pay for that.
-      await measureLoad({ concurrency: 256, call: (n) => Promise.all([call(deployed, n), call(selfManaged, n)]) }, 2)
+      const loadOf = (name: keyof typeof apps) => ({ concurrency: 256, call: (n: number) => call(apps[name], n) })
+      for (const name of order) {
+        const cold = await warmUp(loadOf(name), WARM_UP_CALLS.commands)
+        console.log(`${name}, cold: ${cold.perSecond} calls/s`)
+      }
       for (let round = 0; round < rounds; round++, order.reverse()) {
-        for (const name of order) {
-          rates[name] +=
-            (await measureLoad({ concurrency: 256, call: (n) => call(apps[name], n) }, 2)).perSecond / rounds
-        }
+        for (const name of order) rates[name] += (await measureWarmLoad(loadOf(name), 2)).perSecond / rounds
       }
     })
   })

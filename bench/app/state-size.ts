@@ -4,15 +4,15 @@ import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { LargeTable, newLargeTable, Table, tryBetStatelessly } from '../lib/apps/betting.js'
 import { startHost } from '../lib/host-process.js'
-import { forEachConcurrently, measureWarmLoad } from '../lib/load.js'
+import { forEachConcurrently, WARM_UP_CALLS } from '../lib/load.js'
 import { printTable, sendResults } from '../lib/report.js'
-import { measureInRounds, type RoundOptions, WARM_UP_ROUNDS, type Workload } from '../lib/rounds.js'
+import { measureInRounds, type RoundOptions, type Workload } from '../lib/rounds.js'
 
 const CALLERS = 64
 /** Callers rarely meet at a table, and all tables fit in the caches. */
 const TABLES = 256
-/** Each workload runs for this long before the warm-up rounds, because all processes are new. */
-const WARM_UP_SECONDS = 3
+/** The stateless code on 50 KB is twenty times as slow as the rest, and the same code has run on 1 KiB before. */
+const SLOWEST_WARM_UP_CALLS = 1_000
 
 interface Row {
   readonly name: string
@@ -20,6 +20,7 @@ interface Row {
   readonly p99Ms: number
   /** CPU time per command, of the callers, the host and the nodes together. */
   readonly cpuUs: number
+  readonly coldCpuUs?: number
 }
 
 export type StateSizeResults = readonly Row[]
@@ -32,7 +33,7 @@ await runCommand(
       rounds: { value: 7, min: 1, max: 20, about: 'number of rounds; medians are reported' },
       seconds: { value: 1, min: 1, max: 5, about: 'duration of each measurement' },
     },
-    secondsMax: ({ rounds, seconds }) => 300 + 8 * (rounds + WARM_UP_ROUNDS) * seconds,
+    secondsMax: ({ rounds, seconds }) => 400 + 8 * rounds * seconds,
   },
   async ({ rounds, seconds }, scope) => {
     const cluster = await ProcessCluster.start()
@@ -54,7 +55,7 @@ await runCommand(
       call: (n) => tryBetStatelessly(db, idOf(size, n), 10),
     })
 
-    const options = { concurrency: CALLERS, rounds, seconds }
+    const options = { concurrency: CALLERS, warmUpCalls: WARM_UP_CALLS.commands, rounds, seconds }
     const rows = await measure([onEntity('1 KiB', Table), stateless('1 KiB'), onEntity('50 KB', LargeTable)], options)
     // This one comes last and alone, because the compactions that it causes would be charged to the others.
     await forEachConcurrently(
@@ -62,11 +63,11 @@ await runCommand(
       (n) => db.put(['table', idOf('50 KB', n)], newLargeTable(idOf('50 KB', n))),
       CALLERS,
     )
-    rows.push(...(await measure([stateless('50 KB')], options)))
+    rows.push(...(await measure([stateless('50 KB')], { ...options, warmUpCalls: SLOWEST_WARM_UP_CALLS })))
 
     printTable(
-      [`workload, ${CALLERS} callers`, 'per second', 'p99 ms', 'CPU µs each'],
-      rows.map(({ name, perSecond, p99Ms, cpuUs }) => [name, perSecond, p99Ms, cpuUs]),
+      [`workload, ${CALLERS} callers`, 'per second', 'p99 ms', 'CPU µs each', 'cold'],
+      rows.map(({ name, perSecond, p99Ms, cpuUs, coldCpuUs = '' }) => [name, perSecond, p99Ms, cpuUs, coldCpuUs]),
     )
     await sendResults<StateSizeResults>(rows)
     return null
@@ -74,15 +75,13 @@ await runCommand(
 )
 
 async function measure(workloads: readonly Workload[], options: RoundOptions): Promise<Row[]> {
-  for (const { call } of workloads) {
-    await forEachConcurrently(TABLES, call, CALLERS)
-    await measureWarmLoad({ concurrency: CALLERS, call }, WARM_UP_SECONDS)
-  }
+  for (const { call } of workloads) await forEachConcurrently(TABLES, call, CALLERS)
   const results = await measureInRounds(workloads, options)
-  return results.map(({ name, perSecond, p99Ms, clientCpuUs, serverCpuUs }) => ({
+  return results.map(({ name, perSecond, p99Ms, clientCpuUs, serverCpuUs, cold }) => ({
     name,
     perSecond,
     p99Ms,
     cpuUs: Math.round(clientCpuUs + serverCpuUs),
+    coldCpuUs: Math.round(cold.clientCpuUs + cold.serverCpuUs),
   }))
 }

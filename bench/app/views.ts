@@ -51,7 +51,7 @@ await runCommand(
     const setup = { server, app, changes }
 
     // Until V8 has compiled the path of a command, that would dominate the small cases, and flatter the ratios.
-    await measureList({ ...setup, changes: WARM_UP_CHANGES }, { rows: 5, command: 'like', watchers: 1 })
+    const cold = await measureList({ ...setup, changes: WARM_UP_CHANGES }, { rows: 5, command: 'like', watchers: 1 })
     const edit = await measureList(setup, { rows: 5_000, command: 'like', watchers: 0 })
     const move = await measureList(setup, { rows: 5_000, command: 'post', watchers: 0 })
     const large = await measureList(setup, { rows: 8_000, command: 'like', watchers: 1 })
@@ -67,6 +67,11 @@ await runCommand(
       [
         [`a message to ${watchers} signed-in watchers`, ms(chat), `${((1_000 * chat) / watchers).toFixed(0)} µs each`],
         ['one field of a watched list of 800 KB', ms(large), `${(large / small).toFixed(1)} times that of 1 KB`],
+        [
+          'one field of a small watched list, during the warm-up',
+          ms(cold),
+          `${(cold / small).toFixed(1)} times the warm cost`,
+        ],
         ['push and shift on 5,000 items', ms(move), `${(move / edit).toFixed(1)} times one edit`],
         ['the game of `realtime`, per player', `${gameBytes.toFixed(0)} bytes/s`, ''],
         [`a frame of 1,000 moving objects, ${ROOM_PLAYERS} views`, ms(frame), ''],

@@ -7,27 +7,30 @@ import type { Holdfast } from '../../src/client/index.js'
 import * as workflows from '../lib/apps/workflows.js'
 import { findBuild } from '../lib/find-build.js'
 import { startHost } from '../lib/host-process.js'
-import { forEachConcurrently, type Load, type Measurement, measureLoad } from '../lib/load.js'
+import { forEachConcurrently, type Load, measureLoad, WARM_UP_CALLS, type WarmMeasurement } from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { medianBy, printTable, sendResults } from '../lib/report.js'
-import { compareBuilds, compareFunctions } from '../lib/workflows/comparison.js'
+import type { RoundOptions } from '../lib/rounds.js'
+import { compareBuilds, compareDeletions, compareFunctions } from '../lib/workflows/comparison.js'
 import { measureDeployCheck } from '../lib/workflows/deploy-check.js'
 
 const LATENCY_SAMPLES = 1_000
 const PHASES = 5
-const PARTS = ['functions', 'baseline', 'graphs', 'map', 'waiting', 'deploy', 'fairness']
+const PARTS = ['functions', 'baseline', 'hosts', 'deletion', 'graphs', 'map', 'waiting', 'deploy', 'fairness']
 
 await runCommand(
   {
     name: 'bench -- workflows',
     about:
-      'Compares workflow functions with graphs and DBOS. Then measures the throughput of graphs, a large map, the cost of\n' +
-      'many waiting runs and of replaying them for a deploy, and fairness between tenants.\n' +
+      'Compares workflow functions with graphs and DBOS. Then measures the deletion of runs, the throughput of graphs, a large\n' +
+      'map, the cost of many waiting runs and of replaying them for a deploy, and fairness between tenants.\n' +
       'DBOS needs PostgreSQL, and is installed into .holdfast/peers.',
     settings: {
       only: { value: '', about: `run just one part: ${PARTS.join(', ')}` },
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
+      'warm-up': { value: WARM_UP_CALLS.runs, min: 100, max: 100_000, about: 'runs of each kind before the rounds' },
+      deleted: { value: 5_000, min: 0, max: 100_000, about: 'warm runs whose deletion is measured; 0 skips this' },
       steps: { value: 10_000, min: 0, max: 10_000, about: 'steps of the long function; 0 skips this' },
       connections: { value: 20, min: 0, max: 128, about: "size of DBOS's connection pool; 0 skips DBOS" },
       baseline: { value: '', about: 'an older build to compare with: a commit or a built checkout' },
@@ -36,24 +39,44 @@ await runCommand(
       open: { value: 100_000, min: 0, max: 1_000_000, about: 'open runs that a deploy replays; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
     },
-    secondsMax: ({ rounds, seconds, waiting, open }) =>
-      900 + (rounds + 2) * 25 * (seconds + 2) + waiting / 400 + open / 50,
+    secondsMax: ({ rounds, seconds, waiting, open }) => 2_400 + rounds * 35 * (seconds + 2) + waiting / 400 + open / 50,
   },
-  async ({ only, rounds, seconds, steps, connections, baseline, items, waiting, open, queued }, scope) => {
+  async (
+    {
+      only,
+      rounds,
+      seconds,
+      'warm-up': warmUpCalls,
+      deleted,
+      steps,
+      connections,
+      baseline,
+      items,
+      waiting,
+      open,
+      queued,
+    },
+    scope,
+  ) => {
     if (only && !PARTS.includes(only)) throw new UsageError(`--only: expected one of ${PARTS.join(', ')}, got ${only}`)
     const isSelected = (part: string, size: number) => size > 0 && (only || part) === part
-    if (only === 'baseline' && !baseline) throw new UsageError('--only baseline: name the older build with --baseline')
+    const needsBaseline = only === 'baseline' || only === 'hosts'
+    if (needsBaseline && !baseline) throw new UsageError(`--only ${only}: name the older build with --baseline`)
+    const options = { warmUpCalls, rounds, seconds }
     if (isSelected('functions', rounds))
       await withSystems(scope, async (systems) => {
-        await sendResults(await compareFunctions({ rounds, seconds, steps, connections }, systems))
+        await sendResults(await compareFunctions({ ...options, steps, connections }, systems))
       })
-    if (isSelected('baseline', rounds) && baseline) {
-      // ProcessCluster would set this only for the current build.
-      process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
-      const older = await findBuild(baseline, scope)
-      await withSystems(scope, (systems) => compareBuilds(older, { rounds, seconds }, systems))
-    }
-    if (only === 'functions' || only === 'baseline') return null
+    const older = baseline === '' ? null : await findBuild(baseline, scope)
+    // ProcessCluster would set this only for the current build.
+    if (older !== null) process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
+    if (isSelected('baseline', rounds) && older !== null)
+      await withSystems(scope, (systems) => compareBuilds(older, { ...options, hosts: 1 }, systems))
+    if (isSelected('hosts', rounds) && older !== null)
+      await withSystems(scope, (systems) => compareBuilds(older, { ...options, hosts: 2 }, systems))
+    if (isSelected('deletion', deleted))
+      await withSystems(scope, (systems) => compareDeletions(older, { warmUpCalls, runs: deleted }, systems))
+    if (['functions', 'baseline', 'hosts', 'deletion'].includes(only)) return null
 
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
@@ -65,7 +88,7 @@ await runCommand(
       host: new MemorySampler(() => [pid]),
     }
     for (const sampler of Object.values(memory)) scope.defer('a memory sampler', () => sampler.stop())
-    if (isSelected('graphs', rounds)) await measureThroughput(db, app, scope, { rounds, seconds })
+    if (isSelected('graphs', rounds)) await measureThroughput(db, app, scope, options)
     if (isSelected('map', items)) await measureMap(app, items, memory.host)
     const violations = isSelected('waiting', waiting) ? await measureWaitingRuns(app, waiting, memory) : []
     const nodePids = cluster.nodes.map((node) => node.pid)
@@ -92,7 +115,7 @@ async function measureThroughput(
   db: Holdfast,
   remote: App,
   scope: Scope,
-  { rounds, seconds }: { rounds: number; seconds: number },
+  { warmUpCalls, rounds, seconds }: Omit<RoundOptions, 'concurrency'>,
 ) {
   const local = await createApp(db, { name: 'local', modules: [workflows], timeout: 60_000 })
   scope.defer('the host', () => local.close())
@@ -107,21 +130,23 @@ async function measureThroughput(
     'three steps': { concurrency: 512, call: chains(local, 3) },
     'ten steps, sequential': { concurrency: 1, call: chains(local, 10) },
   }
-  const measured = new Map<string, Measurement[]>(
+  const measured = new Map<string, WarmMeasurement[]>(
     Object.keys(loads)
       .sort()
       .map((name) => [name, []]),
   )
   for (let round = 1; round <= rounds; round++) {
-    for (const [name, load] of Object.entries(loads)) measured.get(name)!.push(await measureLoad(load, seconds))
+    // In later rounds the code is warm, and the runs only let the previous load fade.
+    const extent = { warmUpCalls: round === 1 ? warmUpCalls : warmUpCalls / 5, seconds }
+    for (const [name, load] of Object.entries(loads)) measured.get(name)!.push(await measureLoad(load, extent))
     process.stderr.write(`round ${round} of ${rounds} done\n`)
   }
   const medianRound = (name: string) => medianBy(measured.get(name)!, ({ perSecond }) => perSecond)
   const rows = [...measured.keys()].map((name) => {
     const { perSecond, p50Ms, p99Ms } = medianRound(name)
-    return [name, perSecond, p50Ms, p99Ms]
+    return [name, perSecond, measured.get(name)![0]!.coldPerSecond, p50Ms, p99Ms]
   })
-  printTable(['workload (concurrency 512 unless sequential)', 'runs per second', 'p50 ms', 'p99 ms'], rows)
+  printTable(['workload (concurrency 512 unless sequential)', 'runs per second', 'cold', 'p50 ms', 'p99 ms'], rows)
   const chosenRatio = medianRound('three steps, caller-chosen ids').perSecond / medianRound('three steps').perSecond
   console.log(`runs with caller-chosen ids reach ${chosenRatio.toFixed(2)} of the rate with generated ids`)
   console.log(`one step takes ${(medianRound('ten steps, sequential').p50Ms / 10).toFixed(1)} ms`)
@@ -137,19 +162,20 @@ async function measureMap(app: App, items: number, hostMemory: MemorySampler): P
     if (correct !== count) throw new Error(`expected ${count} correct results from the map, got ${correct}`)
   }
   const measure = async (run: (count: number) => Promise<unknown>) => {
-    // Warm up, and discard the peak so far.
-    await run(Math.ceil(items / 10))
+    const rateOf = async (count: number) => {
+      const startMs = performance.now()
+      await run(count)
+      return Math.round((1_000 * count) / (performance.now() - startMs))
+    }
+    const cold = await rateOf(Math.ceil(items / 10))
+    // Discard the peak so far.
     hostMemory.takePeak()
-    const startMs = performance.now()
-    await run(items)
-    return [
-      Math.round((1_000 * items) / (performance.now() - startMs)),
-      Math.round(hostMemory.takePeak() / 1e6),
-    ] as const
+    const warm = await rateOf(items)
+    return [warm, cold, Math.round(hostMemory.takePeak() / 1e6)] as const
   }
   const [alone, mapped] = [await measure(independent), await measure(map)]
   printTable(
-    [`${items} three-step runs`, 'runs per second', 'peak host MB'],
+    [`${items} three-step runs`, 'runs per second', 'cold', 'peak host MB'],
     [
       ['independent', ...alone],
       ['as one map', ...mapped],

@@ -6,7 +6,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
 import { scanIntervalFactor } from '../../src/store/replicas/base/time/scheduler.js'
 import { CONCURRENT_TRANSFERS, findBusiestLeader, spreadLeaders } from '../lib/leader.js'
-import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
+import { KEY_COUNT, keyAt, measureLoad, VALUE, WARM_UP_CALLS } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { anonymousBytes, cpuSeconds } from '../lib/process-stats.js'
 import { median, printTable, sendResults } from '../lib/report.js'
@@ -110,8 +110,9 @@ async function measure(
   { size, waitForGc }: { size: number; waitForGc: boolean },
 ) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
-  const concurrent = await measureLoad({ concurrency: 64, call }, 2)
-  const sequential = await measureLoad({ concurrency: 1, call }, 2)
+  const options = { warmUpCalls: WARM_UP_CALLS.store, seconds: 2 }
+  const concurrent = await measureLoad({ concurrency: 64, call }, options)
+  const sequential = await measureLoad({ concurrency: 1, call }, options)
   // Writes cause background work for a while: size estimates, digests, checkpoints and JIT compilation.
   const afterPuts = await maxCpuPercent(nodes, SETTLE_SECONDS)
   const duringGc = waitForGc && {
@@ -129,6 +130,7 @@ async function measure(
     'sequential put, p50 ms': sequential.p50Ms,
     'sequential put, p99 ms': sequential.p99Ms,
     'puts per second, concurrency 64': concurrent.perSecond,
+    'the same, cold': concurrent.coldPerSecond,
     '/metrics, p50 ms': roundedMedian(scrapes),
   }
 }

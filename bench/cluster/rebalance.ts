@@ -9,7 +9,7 @@ import { Dataset, MiB, startLoadedCluster } from '../lib/dataset.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { hashOfExport } from '../lib/exports.js'
 import { FixedRateLoad, LatencyHistogram } from '../lib/fixed-rate-load.js'
-import { measureLoad } from '../lib/load.js'
+import { measureLoad, WARM_UP_CALLS } from '../lib/load.js'
 
 const DEAD_AFTER_MS = 10_000
 const CONCURRENCY = 64
@@ -78,11 +78,13 @@ await runCommand(
     await db.cluster.configure({ deadAfter: DEAD_AFTER_MS }, { timeout: 60_000 })
     const exported = await hashOfExport(cluster)
     await cluster.waitUntilBalanced()
-    const peakRate = (await measureLoad({ concurrency: CONCURRENCY, call: () => rows.randomRequest(db) }, seconds))
-      .perSecond
+    const { perSecond: peakRate, coldPerSecond } = await measureLoad(
+      { concurrency: CONCURRENCY, call: () => rows.randomRequest(db) },
+      { warmUpCalls: WARM_UP_CALLS.store, seconds },
+    )
     const rate = Math.ceil((peakRate * percent) / 100)
     console.log(
-      `${mib} MiB in ${ranges} ranges, export ${exported.sha256.slice(0, 12)}; ${rate} requests/s (peak ${peakRate})`,
+      `${mib} MiB in ${ranges} ranges, export ${exported.sha256.slice(0, 12)}; ${rate} requests/s (peak ${peakRate}, cold ${coldPerSecond})`,
     )
 
     const violations: string[] = []

@@ -1,5 +1,6 @@
 // Shows how throughput grows with more nodes and hosts. They all share this machine, so each gets a small CPU quota,
 // which stands in for a machine of its own. The warm-up has no quota, or V8 would still be compiling minutes later.
+// So there is no cold figure to compare with.
 import { availableParallelism } from 'node:os'
 import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { printTable, sendResults } from '../lib/report.js'
@@ -26,11 +27,11 @@ await runCommand(
       quota: { value: 15, min: 5, max: 400, about: 'CPU time of each node or host, in percent of a core' },
       ranges: { value: 36, min: 3, max: 512, about: 'number of ranges' },
       callers: { value: 64, min: 1, max: 512, about: 'callers for each node or host' },
-      'warm-up': { value: 2, min: 0.1, max: 60, about: 'seconds of warm-up for each process and workload' },
+      'warm-up': { value: 5_000, min: 10, max: 100_000, about: 'calls of warm-up for each process and workload' },
       rounds: { value: 5, min: 1, max: 99, about: 'number of rounds' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each round' },
     },
-    secondsMax: (settings) => 1_800 + 300 * settings['warm-up'] + 50 * settings.rounds * settings.seconds,
+    secondsMax: (settings) => 1_800 + settings['warm-up'] / 10 + 50 * settings.rounds * settings.seconds,
   },
   async (settings, scope) => {
     const nodeSizes = parseSizes('nodes', settings.nodes, 3)
@@ -39,7 +40,7 @@ await runCommand(
     const options = {
       quota: CpuQuota.open(settings.quota, scope),
       callersPerProcess: settings.callers,
-      warmUpSecondsPerProcess: settings['warm-up'],
+      warmUpCallsPerProcess: settings['warm-up'],
       ranges: settings.ranges,
       rounds: settings.rounds,
       seconds: settings.seconds,

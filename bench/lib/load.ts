@@ -1,4 +1,4 @@
-import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
+import { createHistogram } from 'node:perf_hooks'
 
 export interface KeyValueClient {
   put(key: string, value: Uint8Array): PromiseLike<unknown>
@@ -11,6 +11,11 @@ export interface Measurement {
   readonly perSecond: number
   readonly p50Ms: number
   readonly p99Ms: number
+}
+
+export interface WarmMeasurement extends Measurement {
+  /** The rate at the beginning of the warm-up. */
+  readonly coldPerSecond: number
 }
 
 export const KEY_COUNT = 20_000
@@ -36,50 +41,82 @@ export function callOf(client: KeyValueClient, op: Operation): Load['call'] {
   return op === 'put' ? (n) => client.put(keyAt(n), VALUE) : (n) => client[op]!(keyAt(n))
 }
 
-/** Warms up, then measures a closed-loop load: each worker starts its next operation when the previous one finishes. */
-export async function measureLoad(load: Load, durationSeconds: number): Promise<Measurement> {
-  await runWorkers(load.call, { concurrency: load.concurrency, seconds: WARM_UP_SECONDS }, null)
-  return measureWarmLoad(load, durationSeconds)
+/** How long a load lasts: for a time, or for a number of calls. A retry counts as a call. */
+export type Extent = { readonly seconds: number } | { readonly calls: number }
+
+/**
+ * V8 optimizes code once it has run often enough, so a warm-up is a number of calls. One that lasted for a time would
+ * leave a slow machine measuring cold code.
+ */
+export const WARM_UP_CALLS = { store: 20_000, commands: 10_000, runs: 5_000 }
+/** The cold figure is that of this share of a warm-up. */
+const COLD_SHARE = 1 / 5
+/** A lone caller would take minutes. It follows a heavier load, and needs only this share for the paths that differ. */
+const LONE_CALLER_SHARE = 1 / 20
+
+/** Makes `calls` calls with `measure`, and returns its result for the first of them: the cold figure. */
+export async function warmUpWith<Result>(
+  measure: (extent: Extent) => Promise<Result>,
+  { calls, concurrency }: { calls: number; concurrency: number },
+): Promise<Result> {
+  const total = concurrency === 1 ? calls * LONE_CALLER_SHARE : calls
+  const cold = await measure({ calls: Math.ceil(total * COLD_SHARE) })
+  await measure({ calls: Math.ceil(total * (1 - COLD_SHARE)) })
+  return cold
+}
+
+/** Like `warmUpWith`, for a load of this process. */
+export function warmUp(load: Load, calls: number): Promise<Measurement> {
+  return warmUpWith((extent) => measureFor(load, extent), { calls, concurrency: load.concurrency })
+}
+
+/** Warms up, and then measures. Each load needs that, because V8 optimizes different code at different concurrencies. */
+export async function measureLoad(
+  load: Load,
+  { warmUpCalls, seconds }: { warmUpCalls: number; seconds: number },
+): Promise<WarmMeasurement> {
+  const cold = await warmUp(load, warmUpCalls)
+  return { ...(await measureFor(load, { seconds })), coldPerSecond: cold.perSecond }
 }
 
 /** Like `measureLoad`, for a system that has run this load before. */
-export async function measureWarmLoad({ concurrency, call }: Load, durationSeconds: number): Promise<Measurement> {
-  const histogram = createHistogram()
-  const { calls, seconds } = await runWorkers(call, { concurrency, seconds: durationSeconds }, histogram)
-  const percentileMs = (percentile: number): number => Math.round(histogram.percentile(percentile) / 10) / 100
-  return { perSecond: Math.round(calls / seconds), p50Ms: percentileMs(50), p99Ms: percentileMs(99) }
+export function measureWarmLoad(load: Load, seconds: number): Promise<Measurement> {
+  return measureFor(load, { seconds })
 }
 
-/** Every measurement has its own warm-up, because V8 optimizes different code at different concurrencies. */
-const WARM_UP_SECONDS = 2
 const COLD_START_SECONDS = 10
 
 /** Measures the first ten seconds of sequential puts on a system that has just started. */
 export function measureColdStart(client: KeyValueClient): Promise<Measurement> {
-  return measureWarmLoad({ concurrency: 1, call: callOf(client, 'put') }, COLD_START_SECONDS)
+  return measureFor({ concurrency: 1, call: callOf(client, 'put') }, { seconds: COLD_START_SECONDS })
 }
 
-async function runWorkers(
-  call: Load['call'],
-  load: { concurrency: number; seconds: number },
-  histogram: RecordableHistogram | null,
-): Promise<{ calls: number; seconds: number }> {
+/** Measures a closed-loop load: each worker starts its next operation when the previous one finishes. */
+export async function measureFor({ concurrency, call }: Load, extent: Extent): Promise<Measurement> {
+  const histogram = createHistogram()
   const startMs = performance.now()
-  const endMs = startMs + load.seconds * 1_000
   let calls = 0
+  let operations = 0
   let next = 0
+  const hasEnded = () =>
+    'calls' in extent ? calls >= extent.calls : performance.now() >= startMs + 1_000 * extent.seconds
+  const attempt = (n: number) => {
+    calls++
+    return call(n)
+  }
   const worker = async (): Promise<void> => {
-    for (let now = performance.now(); now < endMs; ) {
+    while (!hasEnded()) {
       const n = next++ * KEY_STRIDE
-      while ((await call(n)) === false) if (performance.now() >= endMs) return
-      const after = performance.now()
-      histogram?.record(Math.max(1, Math.round((after - now) * 1_000)))
-      calls++
-      now = after
+      const calledMs = performance.now()
+      while ((await attempt(n)) === false) if (hasEnded()) return
+      histogram.record(Math.max(1, Math.round((performance.now() - calledMs) * 1_000)))
+      operations++
     }
   }
-  await Promise.all(Array.from({ length: load.concurrency }, worker))
-  return { calls, seconds: (performance.now() - startMs) / 1_000 }
+  await Promise.all(Array.from({ length: concurrency }, worker))
+  const seconds = (performance.now() - startMs) / 1_000
+  const percentileMs = (percentile: number): number => Math.round(histogram.percentile(percentile) / 10) / 100
+  return { perSecond: Math.round(operations / seconds), p50Ms: percentileMs(50), p99Ms: percentileMs(99) }
 }
 
 /** Writes every key, so that all gets find a value. */

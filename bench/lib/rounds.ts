@@ -1,4 +1,4 @@
-import { type Load, type Measurement, measureWarmLoad } from './load.js'
+import { type Extent, type Load, type Measurement, measureFor, warmUpWith } from './load.js'
 import { cpuSecondsWithChildren } from './process-stats.js'
 import { median } from './report.js'
 
@@ -16,7 +16,7 @@ export interface Workload extends Compared, Pick<Load, 'call'> {
 
 /** A workload whose load another process generates. */
 export interface RemoteWorkload extends Compared {
-  sample(options: RoundOptions): Promise<Sample>
+  sample(options: SampleOptions): Promise<Sample>
 }
 
 export interface Sample extends Measurement {
@@ -25,31 +25,47 @@ export interface Sample extends Measurement {
   readonly serverCpuUs: number
 }
 
+/** A figure divided by that of the reference in the same round. */
+export interface Ratio {
+  readonly to: string
+  readonly median: number
+  readonly min: number
+  readonly max: number
+}
+
 /** The medians over all rounds. */
 export interface WorkloadResult extends Sample {
   readonly name: string
-  /** The rate divided by that of the reference in the same round. */
-  readonly ratio: { readonly to: string; readonly median: number; readonly min: number; readonly max: number } | null
+  /** The beginning of the warm-up. */
+  readonly cold: Sample
+  /** The ratios of the rate, and of the CPU time of all processes. */
+  readonly ratio: Ratio | null
+  readonly cpuRatio: Ratio | null
 }
+
+export type SampleOptions = Extent & { readonly concurrency: number }
 
 export interface RoundOptions {
   readonly concurrency: number
+  readonly warmUpCalls: number
   readonly rounds: number
   readonly seconds: number
 }
 
-/** The warm-up lasts as long as this many rounds. */
-export const WARM_UP_ROUNDS = 2
-
-/** Measures the workloads in alternating rounds. */
+/** Warms up each workload, and then measures them in alternating rounds. */
 export async function measureInRounds(
   workloads: readonly (Workload | RemoteWorkload)[],
-  options: RoundOptions,
+  { concurrency, warmUpCalls, rounds, seconds }: RoundOptions,
 ): Promise<WorkloadResult[]> {
-  const samples = await alternate(workloads, { rounds: options.rounds, warmUpRounds: WARM_UP_ROUNDS }, (workload) =>
-    'sample' in workload ? workload.sample(options) : takeSample(workload, options),
-  )
-  return workloads.map((workload) => summarize(workload, samples))
+  const sample = (workload: Workload | RemoteWorkload, extent: Extent) =>
+    'sample' in workload
+      ? workload.sample({ ...extent, concurrency })
+      : takeSample(workload, { ...extent, concurrency })
+  const cold: Sample[] = []
+  for (const workload of workloads)
+    cold.push(await warmUpWith((extent) => sample(workload, extent), { calls: warmUpCalls, concurrency }))
+  const samples = await alternate(workloads, rounds, (workload) => sample(workload, { seconds }))
+  return workloads.map((workload, index) => ({ ...summarize(workload, samples), cold: cold[index]! }))
 }
 
 /**
@@ -58,23 +74,21 @@ export async function measureInRounds(
  */
 export async function alternate<Subject, Result>(
   subjects: readonly Subject[],
-  { rounds, warmUpRounds }: { rounds: number; warmUpRounds: number },
+  rounds: number,
   measure: (subject: Subject) => Promise<Result>,
 ): Promise<Map<Subject, Result[]>> {
   const results = new Map<Subject, Result[]>(subjects.map((subject) => [subject, []]))
-  for (let round = 1 - warmUpRounds; round <= rounds; round++) {
-    for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
-      const result = await measure(subject)
-      if (round >= 1) results.get(subject)!.push(result)
-    }
-    if (round >= 1) process.stderr.write(`round ${round} of ${rounds} done\n`)
+  for (let round = 1; round <= rounds; round++) {
+    for (const subject of round % 2 === 1 ? subjects : subjects.toReversed())
+      results.get(subject)!.push(await measure(subject))
+    process.stderr.write(`round ${round} of ${rounds} done\n`)
   }
   return results
 }
 
 export async function takeSample(
   { call, serverPids }: Omit<Workload, 'name'>,
-  { concurrency, seconds }: RoundOptions,
+  options: SampleOptions,
 ): Promise<Sample> {
   let calls = 0
   const countedCall: Load['call'] = (n) => {
@@ -83,17 +97,22 @@ export async function takeSample(
   }
   const serversBefore = cpuSecondsWithChildren(serverPids)
   const clientBefore = process.cpuUsage()
-  const measurement = await measureWarmLoad({ concurrency, call: countedCall }, seconds)
+  const measurement = await measureFor({ concurrency: options.concurrency, call: countedCall }, options)
   const { user, system } = process.cpuUsage(clientBefore)
   const serversUs = (cpuSecondsWithChildren(serverPids) - serversBefore) * 1e6
   return { ...measurement, clientCpuUs: (user + system) / calls, serverCpuUs: serversUs / calls }
 }
 
-function summarize(workload: Compared, samples: ReadonlyMap<Compared, readonly Sample[]>): WorkloadResult {
+function summarize(
+  workload: Compared,
+  samples: ReadonlyMap<Compared, readonly Sample[]>,
+): Omit<WorkloadResult, 'cold'> {
   const own = samples.get(workload)!
   const medianOf = (field: keyof Sample): number => median(own.map((sample) => sample[field]))
-  const ratioTo = (reference: Compared): WorkloadResult['ratio'] => {
-    const ratios = samples.get(reference)!.map(({ perSecond }, round) => own[round]!.perSecond / perSecond)
+  const ratioOf = (figure: (sample: Sample) => number): Ratio | null => {
+    const { reference } = workload
+    if (reference === undefined) return null
+    const ratios = samples.get(reference)!.map((other, round) => figure(own[round]!) / figure(other))
     return { to: reference.name, median: median(ratios), min: Math.min(...ratios), max: Math.max(...ratios) }
   }
   return {
@@ -103,6 +122,11 @@ function summarize(workload: Compared, samples: ReadonlyMap<Compared, readonly S
     p99Ms: medianOf('p99Ms'),
     clientCpuUs: medianOf('clientCpuUs'),
     serverCpuUs: medianOf('serverCpuUs'),
-    ratio: workload.reference === undefined ? null : ratioTo(workload.reference),
+    ratio: ratioOf(({ perSecond }) => perSecond),
+    cpuRatio: ratioOf(({ clientCpuUs, serverCpuUs }) => clientCpuUs + serverCpuUs),
   }
+}
+
+export function formatRatio(ratio: Ratio): string {
+  return `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)} to ${ratio.max.toFixed(2)})`
 }

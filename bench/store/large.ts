@@ -7,7 +7,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { storageSizes } from '../../src/store/storage/sizing.js'
 import { BareLevel } from '../lib/bare-level.js'
 import { MiB } from '../lib/dataset.js'
-import { type Measurement, measureWarmLoad } from '../lib/load.js'
+import { type Measurement, measureWarmLoad, warmUp } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { cpuSeconds, MemorySampler, writtenBytes } from '../lib/process-stats.js'
 import { printTable, sendResults } from '../lib/report.js'
@@ -15,6 +15,8 @@ import { SCAN_ROWS_MAX, Ycsb } from '../lib/ycsb.js'
 
 const TIMEOUT_MS = 30 * 60_000
 const GET_MANY_KEYS = 32
+/** Fewer than for gets that hit the cache, because a scan that misses it is fifty times as slow. */
+const WARM_UP_CALLS = 10_000
 const SAMPLED_KEYS_MAX = 100_000
 
 interface Settings {
@@ -28,6 +30,8 @@ interface Result extends Measurement {
   readonly name: string
   /** CPU time per operation of all nodes, or of bare LevelDB. */
   readonly cpuUs: number
+  /** The rate at the beginning of the warm-up, if there is one. */
+  readonly firstPerSecond?: number
 }
 
 export type LargeResults = readonly Result[]
@@ -149,8 +153,8 @@ class LargeBenchmark {
   async #measure(name: string, run: () => Promise<unknown>, options: MeasureOptions = {}): Promise<Result> {
     const { cpu = this.#cpuSeconds, per = 1, seconds = this.#settings.seconds, skipsWarmUp = false } = options
     const workers = Math.ceil(this.#settings.concurrency / per)
-    // V8 takes tens of thousands of operations to optimize a path, and the caches are empty after a restart.
-    if (!skipsWarmUp) await measureWarmLoad({ concurrency: workers, call: run }, seconds)
+    // V8 takes thousands of operations to optimize a path, and the caches are empty after a restart.
+    const first = skipsWarmUp ? null : await warmUp({ concurrency: workers, call: run }, WARM_UP_CALLS)
     const cpuBefore = cpu()
     let operations = 0
     const call = (): Promise<unknown> => {
@@ -159,7 +163,13 @@ class LargeBenchmark {
     }
     const measured = await measureWarmLoad({ concurrency: workers, call }, seconds)
     const cpuUs = Math.round((1e6 * (cpu() - cpuBefore)) / operations)
-    const result = { ...measured, perSecond: measured.perSecond * per, name, cpuUs }
+    const result = {
+      ...measured,
+      perSecond: measured.perSecond * per,
+      name,
+      cpuUs,
+      ...(first && { firstPerSecond: first.perSecond * per }),
+    }
     this.results.push(result)
     return result
   }
@@ -173,10 +183,10 @@ await runCommand(
       rows: { value: 630_000, min: 10_000, max: 40_000_000, about: 'number of rows of 1 KiB' },
       nodes: { value: 3, min: 1, max: 5, about: 'number of nodes, each with a replica of every range' },
       cache: { value: 128, min: 16, max: 4_096, about: 'cache size of each node in MiB' },
-      seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement, and of its warm-up' },
+      seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
     },
-    secondsMax: ({ rows, seconds }) => 600 + rows / 200 + 30 * seconds,
+    secondsMax: ({ rows, seconds }) => 900 + rows / 200 + 30 * seconds,
   },
   async (settings, scope) => {
     if (process.platform !== 'linux') throw new SkipError('this benchmark reads /proc, which this system does not have')
@@ -199,8 +209,15 @@ await runCommand(
     await benchmark.runWorkloads()
     printMemory('while serving')
     printTable(
-      ['workload', 'per second', 'p50 ms', 'p99 ms', 'CPU µs each'],
-      benchmark.results.map(({ name, perSecond, p50Ms, p99Ms, cpuUs }) => [name, perSecond, p50Ms, p99Ms, cpuUs]),
+      ['workload', 'per second', 'before the warm-up', 'p50 ms', 'p99 ms', 'CPU µs each'],
+      benchmark.results.map((row) => [
+        row.name,
+        row.perSecond,
+        row.firstPerSecond ?? '',
+        row.p50Ms,
+        row.p99Ms,
+        row.cpuUs,
+      ]),
     )
     await benchmark.restart('SIGKILL')
     await sendResults<LargeResults>(benchmark.results)

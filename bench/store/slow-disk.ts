@@ -1,9 +1,9 @@
 // Measures the puts of bench/main.ts with a delay added to every sync, as on a network disk. A fast local disk hides how
 // many syncs a write waits for, and how well concurrent writes share them.
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
-import { callOf, fill, type Measurement, measureColdStart } from '../lib/load.js'
+import { callOf, fill, type Measurement, measureColdStart, WARM_UP_CALLS } from '../lib/load.js'
 import { printTable, sendResults } from '../lib/report.js'
-import { measureInRounds, WARM_UP_ROUNDS, type Workload } from '../lib/rounds.js'
+import { measureInRounds, type Workload } from '../lib/rounds.js'
 import { SyncDelay } from '../lib/sync-delay/sync-delay.js'
 import { parseSystems, systems } from '../lib/systems.js'
 
@@ -13,6 +13,7 @@ interface Row extends Measurement {
   readonly system: string
   readonly op: 'put'
   readonly concurrency: number
+  readonly coldPerSecond?: number
 }
 
 export interface SlowDiskResults {
@@ -34,7 +35,7 @@ await runCommand(
       rounds: { value: 7, min: 1, max: 50, about: 'number of rounds; medians are reported' },
       seconds: { value: 1, min: 1, max: 60, about: 'duration of each measurement' },
     },
-    secondsMax: ({ rounds, seconds }) => systems.length * (120 + 4 * (rounds + WARM_UP_ROUNDS) * seconds),
+    secondsMax: ({ rounds, seconds }) => systems.length * (240 + 4 * rounds * seconds),
   },
   async ({ systems: names, delay: delayMs, rounds, seconds }, scope) => {
     const delay = await SyncDelay.create(scope)
@@ -54,13 +55,18 @@ await runCommand(
     await delay.set(delayMs)
     const rows: Row[] = []
     for (const concurrency of CALLERS) {
-      const results = await measureInRounds(workloads, { concurrency, rounds, seconds })
-      for (const { name, perSecond, p50Ms, p99Ms } of results)
-        rows.push({ system: name, op: 'put', concurrency, perSecond, p50Ms, p99Ms })
+      const results = await measureInRounds(workloads, {
+        concurrency,
+        warmUpCalls: WARM_UP_CALLS.store,
+        rounds,
+        seconds,
+      })
+      for (const { name, perSecond, p50Ms, p99Ms, cold } of results)
+        rows.push({ system: name, op: 'put', concurrency, perSecond, coldPerSecond: cold.perSecond, p50Ms, p99Ms })
     }
     printTable(
-      ['system', 'concurrency', 'puts per second', 'p50 ms', 'p99 ms'],
-      rows.map(({ system, concurrency, perSecond, p50Ms, p99Ms }) => [system, concurrency, perSecond, p50Ms, p99Ms]),
+      ['system', 'concurrency', 'puts per second', 'cold', 'p50 ms', 'p99 ms'],
+      rows.map((row) => [row.system, row.concurrency, row.perSecond, row.coldPerSecond ?? '', row.p50Ms, row.p99Ms]),
     )
     printTable(['system', 'syncs that a lone put waits for, at most'], Object.entries(serialSyncs))
     await sendResults<SlowDiskResults>({ delayMs, serialSyncs, rows })

@@ -5,16 +5,10 @@ import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { findBuild } from '../lib/find-build.js'
-import { forEachConcurrently, KEY_COUNT, keyAt, VALUE } from '../lib/load.js'
+import { forEachConcurrently, KEY_COUNT, keyAt, VALUE, WARM_UP_CALLS } from '../lib/load.js'
 import { findPostgres, startPostgres } from '../lib/postgres-server.js'
 import { printTable, sendResults } from '../lib/report.js'
-import {
-  measureInRounds,
-  type RoundOptions,
-  WARM_UP_ROUNDS,
-  type Workload,
-  type WorkloadResult,
-} from '../lib/rounds.js'
+import { formatRatio, measureInRounds, type RoundOptions, type Workload, type WorkloadResult } from '../lib/rounds.js'
 import { type Bank, Ledger } from '../lib/transactions/bank.js'
 import {
   CONTENDING_CLIENTS,
@@ -64,12 +58,12 @@ await runCommand(
       'no-postgres': 'leave out PostgreSQL',
       json: 'print JSON',
     },
-    secondsMax: ({ rounds, seconds }) => 900 + 20 * (rounds + WARM_UP_ROUNDS) * seconds,
+    secondsMax: ({ rounds, seconds }) => 1_200 + 20 * rounds * seconds,
   },
   async ({ baseline, rounds, seconds, connections, 'no-postgres': skipsPostgres, json }, scope) => {
     // ProcessCluster would set this only for the current build.
     process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
-    const options = { concurrency: CONCURRENCY, rounds, seconds }
+    const options = { concurrency: CONCURRENCY, warmUpCalls: WARM_UP_CALLS.store, rounds, seconds }
     const older = baseline === 'none' ? null : await startBuild(await findBuild(baseline, scope), scope)
     const current = await startBuild(THIS_BUILD, scope)
     const plain = older === null ? [] : await compareBuilds({ older, current }, options)
@@ -151,15 +145,16 @@ async function postgresContender(programs: string, connections: number, scope: S
 function printRates(title: string, results: readonly WorkloadResult[]): void {
   console.log(`\n${title}, ${CONCURRENCY} callers`)
   printTable(
-    ['operation', 'per second', 'p50 ms', 'p99 ms', 'client CPU µs', 'server CPU µs', 'ratio (min to max)'],
-    results.map(({ name, perSecond, p50Ms, p99Ms, clientCpuUs, serverCpuUs, ratio }) => [
+    ['operation', 'per second', 'cold', 'p50 ms', 'p99 ms', 'client CPU µs', 'server CPU µs', 'ratio (min to max)'],
+    results.map(({ name, perSecond, p50Ms, p99Ms, clientCpuUs, serverCpuUs, ratio, cold }) => [
       name,
       perSecond,
+      cold.perSecond,
       p50Ms,
       p99Ms,
       clientCpuUs.toFixed(1),
       serverCpuUs.toFixed(1),
-      ratio === null ? '' : `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)} to ${ratio.max.toFixed(2)})`,
+      ratio === null ? '' : formatRatio(ratio),
     ]),
   )
 }

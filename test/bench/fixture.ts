@@ -21,7 +21,8 @@ function storeRow<Op extends string>(system: string, op: Op, concurrency: number
 }
 
 function workload(name: string, perSecond: number) {
-  return { name, perSecond, p50Ms: 1, p99Ms: 2, clientCpuUs: 3, serverCpuUs: 4, ratio: null }
+  const sample = { perSecond, p50Ms: 1, p99Ms: 2, clientCpuUs: 3, serverCpuUs: 4 }
+  return { name, ...sample, cold: { ...sample, perSecond: perSecond / 5 }, ratio: null, cpuRatio: null }
 }
 
 function hostRow(size: number, callers: number, perSecondByRound: number[]) {

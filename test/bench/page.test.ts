@@ -36,6 +36,7 @@ describe('the performance page', () => {
     ['the delay that was emulated', '| Puts/s with 2 ms added to each sync, 1 caller | 40 | PostgreSQL 30 |'],
     ['the latencies with that delay', '| p50 / p99, ms, with syncs +2 ms | Holdfast | PostgreSQL |'],
     ['the CPU time of a command on a large state', '| CPU µs per entity command, state of 50 KB | 30 | stateless 40 |'],
+    ['the cold rate of runs', '| The same, in the first runs of new processes, 128 callers | 100 | DBOS 20 |'],
     ['a column for each number of ranges', '| memory of the largest node, MB | 50 | 150 |'],
     ['the versions of only those systems that have figures', 'The other systems were PostgreSQL 15.0, DBOS 5.0.0.'],
   ])('shows %s', async (_, line) => {

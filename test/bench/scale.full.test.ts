@@ -7,7 +7,7 @@ import { findOwnCgroup } from '../../bench/lib/scale/cpu-quota.js'
 import type { ScaleResults } from '../../bench/lib/scale/results.js'
 
 const PROGRAM = new URL('../../bench/cluster/scale.js', import.meta.url)
-const SMALL_RUN = '--nodes 4 --hosts 2 --ranges 8 --quota 15 --callers 8 --warm-up 0.2 --rounds 2 --seconds 1'
+const SMALL_RUN = '--nodes 4 --hosts 2 --ranges 8 --quota 15 --callers 8 --warm-up 200 --rounds 2 --seconds 1'
 
 it('the scaling benchmark keeps nodes and hosts within their quota, and removes its cgroups', async ({ skip }) => {
   const child = fork(PROGRAM, SMALL_RUN.split(' '), { execArgv: [], silent: true })

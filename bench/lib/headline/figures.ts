@@ -27,6 +27,7 @@ export function headlineFigures(recordings: Recordings): Figure[] {
     ...of('entities', entityFigures),
     ...of('state-size', stateSizeFigures),
     ...of('functions', functionFigures),
+    ...of('functions', coldFunctionFigures),
     ...of('rooms', roomFigures),
     ...of('failover', failoverFigures),
   ]
@@ -120,6 +121,15 @@ export function functionFigures(measured: PartResults['functions'], prefix = 'Wo
       'DBOS with standby': rateOf(results, 'DBOS, standby'),
     }),
   )
+}
+
+function coldFunctionFigures(measured: PartResults['functions']): Figure[] {
+  const heaviest = measured.toSorted((a, b) => b.callers - a.callers).slice(0, 1)
+  // Results that were recorded before 0.7.0 have no cold figures.
+  const cold = heaviest
+    .filter(({ results }) => results.every((result) => result.cold !== undefined))
+    .map(({ callers, results }) => ({ callers, results: results.map((result) => ({ ...result, ...result.cold })) }))
+  return functionFigures(cold, 'The same, in the first runs of new processes, ')
 }
 
 function roomFigures(results: PartResults['rooms']): Figure[] {

@@ -4,6 +4,7 @@ import { WebSocket } from 'ws'
 import type { App } from '../../../src/app/index.js'
 import { type ClientError, connect } from '../../../src/browser/index.js'
 import { Account, checkout, type default as config } from '../apps/load.js'
+import type { Load } from '../load.js'
 
 const USERS = 400
 const TIMEOUT_MS = 5_000
@@ -45,18 +46,10 @@ export class Visitors {
     )
   }
 
-  /** Returns the answers per second of callers who wait for each one. */
-  async measureCapacity(seconds: number): Promise<number> {
-    const startMs = performance.now()
-    let answers = 0
-    const keepCalling = async () => {
-      while (performance.now() - startMs < 1_000 * seconds) {
-        const { outcome } = await this.#visit(performance.now())
-        if (outcome === 'answered') answers++
-      }
-    }
-    await Promise.all(Array.from({ length: WAITING_CALLERS }, keepCalling))
-    return (1_000 * answers) / (performance.now() - startMs)
+  /** Callers who wait for each answer. Their rate is the app's capacity. */
+  get waitingCallers(): Load {
+    const call = async () => (await this.#visit(performance.now())).outcome === 'answered'
+    return { concurrency: WAITING_CALLERS, call }
   }
 
   /** Starts calls at a fixed rate until `end` resolves, and returns them without waiting for the last ones. */

@@ -4,7 +4,7 @@ import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { Table } from '../apps/betting.js'
 import { startHost } from '../host-process.js'
-import { forEachConcurrently, measureWarmLoad } from '../load.js'
+import { forEachConcurrently, warmUp } from '../load.js'
 import { callerCounts, type ScaleOptions, saturate, type Throughput, withScope } from './saturate.js'
 
 const TABLES = 2_000
@@ -36,8 +36,8 @@ async function measureApp({ db, size }: { db: Holdfast; size: number }, options:
   const call = (n: number) => app.entity(Table, `t-${n % TABLES}`).bet(10)
   await forEachConcurrently(TABLES, call)
   // The nodes and the callers need their warm-up too.
-  const warmUpSeconds = (size + 3) * options.warmUpSecondsPerProcess
-  await measureWarmLoad({ concurrency: size * options.callersPerProcess, call }, warmUpSeconds)
+  const warmUpCalls = (size + 3) * options.warmUpCallsPerProcess
+  await warmUp({ concurrency: size * options.callersPerProcess, call }, warmUpCalls)
   const pids = hosts.map(({ pid }) => pid)
   const results: HostThroughput[] = []
   for (const concurrency of callerCounts(size, options)) {

@@ -1,7 +1,7 @@
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
 import { ElasticCluster } from '../elastic-cluster.js'
-import { callOf, fill, KEY_COUNT, type KeyValueClient, keyAt, measureWarmLoad } from '../load.js'
+import { callOf, fill, KEY_COUNT, type KeyValueClient, keyAt, warmUp } from '../load.js'
 import { balanceLeaders, readLeadership } from './leaders.js'
 import { callerCounts, type ScaleOptions, saturate, type Throughput } from './saturate.js'
 
@@ -32,8 +32,8 @@ export async function measureNodes(
   const results: NodeThroughput[] = []
   for (const op of OPERATIONS) {
     const call = callOf(client, op)
-    const warmUpSeconds = size * options.warmUpSecondsPerProcess
-    await measureWarmLoad({ concurrency: size * options.callersPerProcess, call }, warmUpSeconds)
+    const warmUpCalls = size * options.warmUpCallsPerProcess
+    await warmUp({ concurrency: size * options.callersPerProcess, call }, warmUpCalls)
     for (const concurrency of callerCounts(size, options)) {
       await balanceLeaders(db)
       const before = await readLeadership(db)

@@ -8,7 +8,7 @@ export interface ScaleOptions {
   /** The numbers of nodes or hosts, in ascending order. */
   readonly sizes: readonly number[]
   readonly callersPerProcess: number
-  readonly warmUpSecondsPerProcess: number
+  readonly warmUpCallsPerProcess: number
   readonly rounds: number
   readonly seconds: number
 }
