@@ -12,7 +12,7 @@ await runCommand(
     about:
       'Measures the headline table of the performance page, beside etcd, Valkey and PostgreSQL if they are installed,\n' +
       'and DBOS and Colyseus, which are installed into .holdfast/peers. Needs Linux and an idle machine. Takes about\n' +
-      '15 minutes, and seven more for each further round. `npm run bench -- page` writes the results into the page.',
+      '20 minutes, and nine more for each further round. `npm run bench -- page` writes the results into the page.',
     settings: {
       only: { value: HEADLINE_PARTS.join(), about: `parts to measure; the page also has ${FURTHER_PARTS.join()}` },
       rounds: { value: 1, min: 1, max: 9, about: 'number of rounds; parts with short rounds run more of them' },

@@ -92,6 +92,7 @@ const tasks = {
       pages: { about: 'open pages of a deployed app, through a scale-out and a deploy', program: 'bench/app/pages.js' },
       lists: { about: 'the cost of indexes, counts and 1,000 watched lists', program: 'bench/app/lists.js' },
       workflows: { about: 'functions, graphs and DBOS, and a million waiting runs', program: 'bench/app/workflows.js' },
+      webhooks: { about: 'the template webhooks, beside a twin on DBOS', program: 'bench/app/webhooks.js' },
       serverless: { about: 'cold starts, warm throughput and sleeping apps', program: 'bench/app/serverless.js' },
       deployed: {
         about: 'the packed packages over HTTP, beside Hono and PostgreSQL',

@@ -56,8 +56,8 @@ const LONE_CALLER_SHARE = 1 / 20
 
 /** Makes `calls` calls with `measure`, and returns its result for the first of them: the cold figure. */
 export async function warmUpWith<Result>(
-  measure: (extent: Extent) => Promise<Result>,
-  { calls, concurrency }: { calls: number; concurrency: number },
+  measure: (extent: { readonly calls: number }) => Promise<Result>,
+  { calls, concurrency }: { calls: number; concurrency?: number },
 ): Promise<Result> {
   const total = concurrency === 1 ? calls * LONE_CALLER_SHARE : calls
   const cold = await measure({ calls: Math.ceil(total * COLD_SHARE) })

@@ -9,7 +9,18 @@ import { layOut } from '../../bench/lib/headline/svg.js'
 import { headlineTable } from '../../bench/lib/headline/tables.js'
 import { environment, recordings } from './fixture.js'
 
-const BLOCKS = ['headline', 'store', 'slow-disk', 'state-size', 'functions', 'large', 'ranges', 'scale', 'setup']
+const BLOCKS = [
+  'headline',
+  'store',
+  'slow-disk',
+  'state-size',
+  'functions',
+  'large',
+  'ranges',
+  'scale',
+  'webhooks',
+  'setup',
+]
 const TEMPLATE = BLOCKS.map((name) => `On ${name}.\n<!-- bench:${name} -->\nstale\n<!-- /bench:${name} -->\n`).join('')
 
 let folder = ''

@@ -1,6 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { scaleChart, scaleTable } from '../scale/report.js'
+import { webhooksTable } from '../webhooks/report.js'
 import { callersOf, functionFigures, headlineFigures, STORE_CALLERS, slowDiskFigures, storeFigure } from './figures.js'
 import type { Environment, Recording, Recordings } from './recordings.js'
 import type { Chart, ChartRenderer } from './svg.js'
@@ -39,7 +40,16 @@ function chartsOf({ store, 'slow-disk': slowDisk, functions, scale }: Recordings
 }
 
 function blocksOf(recordings: Recordings, charts: Record<string, Chart>): Record<string, string | undefined> {
-  const { store, 'slow-disk': slowDisk, 'state-size': stateSize, functions, large, ranges, scale } = recordings
+  const {
+    store,
+    'slow-disk': slowDisk,
+    'state-size': stateSize,
+    functions,
+    large,
+    ranges,
+    scale,
+    webhooks,
+  } = recordings
   const image = (name: string, table = 'the headline table') =>
     `![${charts[name]!.unit}, as in ${table}](../${imagePath(name)})`
   return {
@@ -51,6 +61,7 @@ function blocksOf(recordings: Recordings, charts: Record<string, Chart>): Record
     large: large && toMarkdown(workloadTable(large.results)),
     ranges: ranges && toMarkdown(rangesTable(ranges.results)),
     scale: scale && `${image('scale', 'the table below')}\n\n${toMarkdown(scaleTable(scale.results))}`,
+    webhooks: webhooks && toMarkdown(webhooksTable(webhooks.results)),
     setup: describeSetup(recordings),
   }
 }

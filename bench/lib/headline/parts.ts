@@ -8,6 +8,7 @@ import type { SlowDiskResults } from '../../store/slow-disk.js'
 import type { TransactionResults } from '../../store/transactions.js'
 import type { RoomsSummary } from '../realtime/report.js'
 import type { ScaleResults } from '../scale/results.js'
+import type { WebhookResults } from '../webhooks/results.js'
 import type { FunctionResults } from '../workflows/comparison.js'
 
 /** A part is one run of a benchmark. This is what each of them passes to `sendResults`. */
@@ -23,6 +24,7 @@ export interface PartResults {
   readonly large: LargeResults
   readonly ranges: RangeResults
   readonly scale: ScaleResults
+  readonly webhooks: WebhookResults
 }
 
 export type PartName = keyof PartResults
@@ -38,7 +40,7 @@ export const HEADLINE_PARTS = [
   'failover',
 ] as const
 /** Each of these takes several minutes, and has its own section on the page. */
-export const FURTHER_PARTS = ['large', 'ranges', 'scale'] as const
+export const FURTHER_PARTS = ['large', 'ranges', 'scale', 'webhooks'] as const
 export const PART_NAMES: readonly PartName[] = [...HEADLINE_PARTS, ...FURTHER_PARTS]
 
 export interface Invocation {
@@ -64,5 +66,6 @@ export function invocationOf(part: PartName, rounds: number, stores: readonly st
     large: { program: 'store/large', options: '--rows 630000 --cache 128' },
     ranges: { program: 'cluster/ranges', options: '--ranges 10000' },
     scale: { program: 'cluster/scale', options: '--quota 15 --ranges 36' },
+    webhooks: { program: 'app/webhooks', options: `--rounds ${shortRounds}` },
   }[part]
 }
