@@ -100,11 +100,10 @@ await runCommand(
       })
       const capacities = `${capacity} calls/s (cold: ${coldPerSecond})`
       console.log(`${name}: offered load and goodput are multiples of the capacity, ${capacities}`)
-      const hosts = deployment.watchHosts()
       await CASES[name]!({ ...deployment, visitors, capacity, items, seconds })
       console.log(`hosts at the end: ${deployment.hostPids().length}`)
       await visitors.verify(deployment.app)
-      const lost = hosts.countEnded() - (name === 'crowd' || name === 'deploy' ? 1 : 0)
+      const lost = (await deployment.countEndedHosts()) - (name === 'crowd' || name === 'deploy' ? 1 : 0)
       if (lost > 0) throw new Error(`${lost} hosts have ended under the load`)
       await scope.close()
     }

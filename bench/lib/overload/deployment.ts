@@ -25,8 +25,8 @@ export interface Deployment {
   /** Deploys the same code again, which replaces the hosts. */
   redeploy(): Promise<unknown>
   hostPids(): number[]
-  /** Notes the hosts that run from now on. */
-  watchHosts(): { countEnded(): number }
+  /** Counts the hosts that have started and ended. A process that only checks a release is no host. */
+  countEndedHosts(): Promise<number>
 }
 
 interface DeployOptions {
@@ -61,15 +61,11 @@ export async function deployApp({ module, isScaled }: DeployOptions, scope: Scop
   const app = await createApp(db, { name, timeout: '1m' })
   scope.defer('a caller', () => app.close())
   const hostPids = () => withChildren([runner.pid]).filter(isHost)
-  const watchHosts = () => {
-    const seen = new Set(hostPids())
-    const timer = setInterval(() => {
-      for (const pid of hostPids()) seen.add(pid)
-    }, 1_000)
-    scope.defer('the watch of hosts', () => clearInterval(timer))
-    return { countEnded: () => [...seen].filter((pid) => !existsSync(`/proc/${pid}`)).length }
+  const countEndedHosts = async () => {
+    const starts = [...(await readLogs()).matchAll(/the host started release \d+ as process (\d+)/g)]
+    return starts.filter(([, pid]) => !existsSync(`/proc/${pid}`)).length
   }
-  return { app, url: `http://127.0.0.1:${port}`, deploy, redeploy, readLogs, hostPids, watchHosts }
+  return { app, url: `http://127.0.0.1:${port}`, deploy, redeploy, readLogs, hostPids, countEndedHosts }
 }
 
 /** The children that the process starts later inherit its cores. */
