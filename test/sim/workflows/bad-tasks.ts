@@ -47,6 +47,8 @@ export class BadTaskWorkload {
     const [world, worker] = [this.#world, this.#worker]
     const { process } = worker
     await new Promise<void>((resolve) => process.clock.setTimer(behavior === 'crash' ? 100 : 300, resolve))
+    // After a pause, the timers fire together. A task whose worker another has just crashed must not stop the next one.
+    if (!process.isAlive) return new Promise(() => {})
     if (behavior !== 'crash' && !this.#remaining.delete(behavior)) return
     world.count(`task: ${behavior}`)
     if (behavior === 'block') {
