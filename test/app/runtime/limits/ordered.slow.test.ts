@@ -382,7 +382,6 @@ describe('if the sender and the runs have separate hosts', () => {
       const ofPlaces = t.app.discardWaitingMessages(t.Sender, 's', { to: LIMITER.type })
       expect(await errorOf(ofPlaces)).toMatch(/FAILED_PRECONDITION.*discard the starts/)
       expect(await t.app.discardWaitingMessages(t.Sender, 's', { to: 'deliver' })).toBe(1)
-      await t.app.resumeEntity('deliver', 'k1')
       await t.expectOrder([0, 2, 3, 4])
     }, separately(t))
   })
@@ -419,6 +418,61 @@ describe('if the sender and the runs have separate hosts', () => {
     }
     return t.run(body, { hosts: [[t.Sender], [t.workflow('deliver')]] })
   })
+})
+
+describe('if a workflow that shares the limit has no host', () => {
+  /** Run 0 holds the key. The sender then starts runs 1 to 8 of the other workflow, and run 9. */
+  function withOther(
+    body: (t: OrderedApp, host: (hasOther: boolean) => Promise<void>) => Promise<void>,
+    isHosted = true,
+  ) {
+    const t = new OrderedApp()
+    const other = t.workflow('other')
+    const Mixer = entity(
+      'mixer',
+      { initialState: () => ({}), events: {} },
+      {
+        commands: {
+          mix(ctx) {
+            for (const n of range(1, 10)) ctx.send(n < 9 ? other : t.deliver, `k${n}`).start(itemOf(n))
+          },
+        },
+      },
+    )
+    const modulesOf = (hasOther: boolean) => [...t.modules, Mixer, ...(hasOther ? [other] : [])]
+    const scenario = async () => {
+      await t.app.start(t.deliver, { ...itemOf(0), does: 'holds' }, { id: 'k0' })
+      await t.app.entity(Mixer, 'm').mix()
+      await t.sleep(1_000)
+      await body(t, (hasOther) => t.hosts[0]!.restart({ modules: modulesOf(hasOther) }))
+    }
+    return t.run(scenario, { hosts: [modulesOf(isHosted)], limits: { inlineWaitersMax: 4 } })
+  }
+
+  it('its discarded starts do not block the key', () =>
+    withOther(async (t) => {
+      expect(await t.app.discardWaitingMessages('mixer', 'm', { to: 'other' })).toBe(8)
+      await t.runOf(0).signal('go')
+      await t.expectOrder([0, 9])
+    }, false))
+
+  it('its terminated runs do not block the key', () =>
+    withOther(async (t, host) => {
+      for (const n of range(1, 9).reverse()) await t.app.getRun('other', `k${n}`).terminate()
+      await t.sleep(1_000)
+      await host(false)
+      await t.runOf(0).signal('go')
+      await t.expectOrder([0, 9])
+    }))
+
+  it('its waiting runs keep their places', () =>
+    withOther(async (t, host) => {
+      await host(false)
+      await t.runOf(0).signal('go')
+      await t.sleep(30_000)
+      await host(true)
+      await t.expectOrder(range(0, 10))
+    }))
 })
 
 describe('a deploy that makes a limit ordered', () => {
