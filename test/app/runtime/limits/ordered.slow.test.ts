@@ -371,6 +371,23 @@ describe('if the sender and the runs have separate hosts', () => {
     return t.run(body, { hosts: [[Both], [t.deliver]] })
   })
 
+  it("a key that is full behind a stalled start refuses calls at once, and so holds up no other key's", () => {
+    const t = new OrderedApp()
+    const body = async () => {
+      await suspend(t.cluster, t.deliver as never, 'k0')
+      await t.add(...range(0, 25).map((n) => ({ n })))
+      await t.sleep(10_000)
+      const refusal = errorOf(t.add({ n: 25 }))
+      const other = t.add({ n: 0, key: 'other' })
+      await t.expectOrder([0], 'other')
+      expect(await refusal).toMatch(/^OVERLOADED/)
+      await other
+      await t.app.resumeEntity('deliver', 'k0')
+      await t.expectOrder(range(0, 25))
+    }
+    return t.run(body, { ...separately(t), limits: { outboxBytesTarget: 4_096 } })
+  })
+
   it('discarding a start that cannot be delivered lets the later runs go', () => {
     const t = new OrderedApp()
     return t.run(async () => {
