@@ -492,6 +492,32 @@ describe('if a workflow that shares the limit has no host', () => {
     }))
 })
 
+describe('queued runs keep their order although the limit gets a higher concurrency', () => {
+  const five = limit('in-order', { concurrency: 5, perKey: true })
+  type Change = (t: OrderedApp, before: OrderedApp['deliver']) => Promise<unknown>
+
+  it.each<[string, Change]>([
+    ['from a start of an older version', (t, before) => t.app.start(before, itemOf(100))],
+    ['from a host that exports it', (t, before) => t.hosts[0]!.restart({ modules: [...t.modules, before, five] })],
+  ])('%s', (_, change) => {
+    const t = new OrderedApp({ version: 2 })
+    const before = t.workflow('deliver', { limit: ({ key }) => five.key(key) })
+    const queued = () => t.orderOf().filter((n) => n < 100)
+    const body = async () => {
+      await t.burst(range(0, 10), { 0: { does: 'holds' } })
+      await t.sleep(1_000)
+      await change(t, before)
+      await t.burst(range(10, 20))
+      await t.sleep(5_000)
+      expect(queued()).toEqual([0])
+      await t.runOf(0).signal('go')
+      await t.until(() => queued().length === 20)
+      expect(queued()).toEqual(range(0, 20))
+    }
+    return t.run(body, { hosts: [[...t.modules, before]] })
+  })
+})
+
 describe('a deploy that makes a limit ordered', () => {
   const unordered = limit('in-order', { concurrency: 1, perKey: true })
 
