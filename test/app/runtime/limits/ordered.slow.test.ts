@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { consumer, entity, graph, limit, type Priority, task, workflow } from '../../../../src/app/index.js'
+import { consumer, entity, graph, limit, type Priority, schedule, task, workflow } from '../../../../src/app/index.js'
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { readLimitHolders } from '../../../../src/app/runtime/storage/inspect/limit-holders.js'
@@ -309,6 +309,20 @@ it('a completed run that is restarted goes last', () => {
     await t.runOf(1).signal('go')
     await t.expectOrder([0, 1, 2, 3, 4, 0])
   })
+})
+
+it('a schedule starts runs under an ordered limit, which wait for their turn', () => {
+  const t = new OrderedApp()
+  const minutely = schedule('minutely', { cron: '* * * * *', input: itemOf(1) }, t.deliver)
+  const body = async () => {
+    await t.add({ n: 0, does: 'holds' })
+    await t.sleep(70_000)
+    expect(t.orderOf()).toEqual([0])
+    await t.runOf(0).signal('go')
+    await t.expectOrder([0, 1])
+    expect(await t.app.schedule(minutely).status()).toMatchObject({ started: 1, failed: 0 })
+  }
+  return t.run(body, { hosts: [[...t.modules, minutely]] })
 })
 
 it('the wait counts toward runTimeout, and runs that time out let the next go', () => {
