@@ -48,6 +48,25 @@ it('delivers a burst in order, although the endpoint is down at first and the ho
   )
 }, 60_000)
 
+it('lists the delivery that holds up a long queue first, until it succeeds', () => {
+  let isUp = false
+  return withEndpoint(
+    () => (isUp ? 200 : 503),
+    async ({ app, account, sleep }) => {
+      const [first] = await account.publish('counted', 0)
+      for (let n = 1; n <= 25; n++) await account.publish('counted', n)
+      await sleep('10s')
+      const [top] = await listDeliveries(app, 'acme')
+      expect(top).toMatchObject({ id: first, error: 'the endpoint answered 503' })
+
+      isUp = true
+      await replay(app, 'acme', first!)
+      await sleep('5s')
+      expect(await listDeliveries(app, 'acme')).not.toContainEqual(expect.objectContaining({ id: first }))
+    },
+  )
+}, 60_000)
+
 it('goes on after a failed delivery, which only its own account can replay', () => {
   const gone = new Set([1])
   return withEndpoint(
