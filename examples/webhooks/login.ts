@@ -13,9 +13,9 @@ for (const entry of process.env.API_KEYS?.split(',') ?? []) {
   accounts.set(hash('sha256', key), account)
 }
 
-/** Returns the caller's account, or null for a stranger. While you develop, everybody is acme. */
+/** Returns the caller's account, or null for a stranger. While you develop without keys, everybody is acme. */
 export function authenticate({ headers }: Request): string | null {
-  if (isDevelopment) return 'acme'
+  if (isDevelopment && accounts.size === 0) return 'acme'
   const key = headers.get('authorization')?.replace(/^Bearer /, '') ?? ''
   return accounts.get(hash('sha256', key)) ?? null
 }
