@@ -46,12 +46,16 @@ describe('where no order can be kept', () => {
   const untyped = inOrder as unknown as Limit
   const other = limit('other', { concurrency: 1, ordered: true })
   const ON_A_WORKFLOW = "put it on a workflow, as in workflow('name', { limit: (input) => theLimit.key(input.key) }"
+  const chosen = (() => inOrder.key('k')) as unknown as Limit
+  const NOT_A_FUNCTION = 'or put the function on a workflow that does the work in a step'
   const OF_ONE = 'as in { concurrency: 1, ordered: true }'
 
   it.each<[string, () => unknown, string]>([
     ['a task', () => task('a', { limit: untyped }, () => {}), ON_A_WORKFLOW],
     ['withLimit', () => task('a', () => {}).withLimit(untyped.key('k')), ON_A_WORKFLOW],
     ['a fn', () => fn('a', { limit: [untyped] }, () => {}), ON_A_WORKFLOW],
+    ['a task that chooses its limit', () => task('a', { limit: chosen }, () => {}), NOT_A_FUNCTION],
+    ['a fn that chooses its limit', () => fn('a', { limit: chosen }, () => {}), NOT_A_FUNCTION],
     ['a concurrency of 2', () => limit('a', { concurrency: 2 as 1, ordered: true }), OF_ONE],
     ['a rate alone', () => limit('a', { rate: { count: 1, per: '1s' }, ordered: true }), OF_ONE],
     ['two ordered limits', () => graph('a', { limit: [inOrder, other] }, () => {}), 'in-order and other; keep one'],
@@ -69,6 +73,16 @@ describe('where no order can be kept', () => {
       'a transaction',
       workflow('a', { onFailure }, (ctx) => ctx.transaction('s', { limit: untyped }, async () => {})),
       ON_A_WORKFLOW,
+    ],
+    [
+      'a step that chooses its limit',
+      workflow('a', { onFailure }, (ctx) => ctx.step('s', { limit: chosen }, () => {})),
+      NOT_A_FUNCTION,
+    ],
+    [
+      'a transaction that chooses its limit',
+      workflow('a', { onFailure }, (ctx) => ctx.transaction('s', { limit: chosen }, async () => {})),
+      NOT_A_FUNCTION,
     ],
     ['a child', workflow('a', { onFailure }, (ctx) => ctx.child(queued, 1)), AS_A_START],
     ['a child of a graph', graph('a', { onFailure }, (w) => w.child(queued, 1)), AS_A_START],
