@@ -49,7 +49,7 @@ function summaryTable(limits: readonly AppLimitStatus[]): string {
 }
 
 function runsTable(limits: readonly AppLimitStatus[]): string {
-  const rows = limits.flatMap(({ key = '', holders, next }) => {
+  const rows = limits.flatMap(({ key = '', ordered, holders, next }) => {
     const row = (state: string, { run, since }: LimitStatus['holders'][number]) => [
       oneLine(key),
       oneLine(run),
@@ -58,7 +58,7 @@ function runsTable(limits: readonly AppLimitStatus[]): string {
     ]
     return [
       ...holders.map((holder) => row('holds', holder)),
-      ...next.map((waiter) => row(`waits, priority ${waiter.priority}`, waiter)),
+      ...next.map((waiter) => row(ordered ? 'waits' : `waits, priority ${waiter.priority}`, waiter)),
     ]
   })
   return table(['KEY', 'RUN', 'STATE', 'SINCE'], rows)

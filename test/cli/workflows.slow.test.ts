@@ -134,5 +134,8 @@ it('describe names the stuck run that holds an ordered limit', async () => {
   for (const id of ['first', 'second']) await app.start(refused, undefined, { id })
   const advice = async () => (await holdfast('workflow describe refused/second')).err
   await expect.poll(advice, WAIT).toContain('The limit in-order is held by refused/first (stuck). A stuck run keeps')
-  expect((await holdfast('limit list in-order')).out).toMatch(/in-order +1, ordered +1 +1\n/)
+  const { out } = await holdfast('limit list in-order')
+  expect(out).toMatch(/in-order +1, ordered +1 +1\n/)
+  // An ordered queue ignores priorities.
+  expect(out).toMatch(/refused\/second +waits +\d/)
 })
