@@ -1,4 +1,5 @@
 // The template has its own tests of order and replay. These cover what it costs, and endpoints that misbehave.
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -59,6 +60,25 @@ describe('a delivery', () => {
       expect(writes).toBeLessThanOrEqual(writesMax)
     },
   )
+})
+
+describe('the login', () => {
+  const KEY = 'k'.repeat(32)
+
+  it.each([
+    { mode: 'development', keys: undefined, key: '', account: 'acme' },
+    { mode: 'development', keys: `globex=${KEY}`, key: '', account: null },
+    { mode: 'development', keys: `globex=${KEY}`, key: KEY, account: 'globex' },
+    { mode: 'production', keys: undefined, key: '', account: null },
+  ])('in $mode with the keys $keys takes $key for $account', ({ mode, keys, key, account }) => {
+    // The module reads the environment when it is loaded, so each case needs its own process.
+    const script = `import { authenticate } from '${new URL('../../examples/webhooks/login.js', import.meta.url)}'
+      const headers = { authorization: 'Bearer ${key}' }
+      console.log(JSON.stringify(authenticate(new Request('http://localhost/', { headers }))))`
+    const env = { NODE_ENV: mode, ...(keys && { API_KEYS: keys }) }
+    const output = execFileSync(process.execPath, ['--input-type=module', '--eval', script], { env, encoding: 'utf8' })
+    expect(JSON.parse(output)).toBe(account)
+  })
 })
 
 describe('a request to an endpoint', () => {
