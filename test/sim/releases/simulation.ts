@@ -67,8 +67,12 @@ export function randomReleasePlan(seed: number): EntityPlan {
     shards: 1,
     retentionMs: 0,
     thinkMs: 0,
-    // Most releases are replaced sooner than a run would notice, by default, that no host has its code.
-    limits: random.chance(0.7) ? { noWorkerMs: 500 } : {},
+    limits: {
+      // Most releases are replaced sooner than a run would notice, by default, that no host has its code.
+      ...(random.chance(0.7) && { noWorkerMs: 500 }),
+      // A function's jobs go to another host, which may have another release, only while its run's owner is full.
+      ...(seed % 5 === 2 && { jobBytesMax: 1 }),
+    },
   }
 }
 
