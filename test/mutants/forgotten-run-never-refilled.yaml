@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/drivers/runs/lane-backlog.ts
     text: |-
-      this.#needsPass ||= flow.forgottenFrom !== null
+      if (flow?.hasWindow) rewind(flow, position)
     replacement: |-
-      this.#needsPass ||= false
+      if (flow?.hasWindow) void position
