@@ -231,7 +231,7 @@ groups:
         annotations:
           summary: The host cannot read its shards in time, so alerts about their contents cannot fire.
       - alert: HoldfastCommandsFailing
-        expr: sum by (app, type) (rate(holdfast_host_calls_total{outcome="failed"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_calls_total[5m]))
+        expr: sum by (app, type) (rate(holdfast_host_calls_total{kind="command",outcome="failed"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_calls_total{kind="command"}[5m]))
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -215,8 +215,9 @@ describe('layers', () => {
   it.each(['app', 'platform'])('the folders of test/%s mirror the layers', (folder) => {
     const paths = readSources(`test/${folder}`).map(({ path }) => posix.dirname(path))
     const subfolders = new Set(paths.flatMap((path) => path.split('/')[2] ?? []))
-    // This table crosses all layers.
+    // These tables cross all layers.
     subfolders.delete('user-code')
+    subfolders.delete('operations')
     expect(LEVELS[`src/${folder}`]?.flat()).toEqual(expect.arrayContaining([...subfolders]))
   })
 

@@ -322,10 +322,10 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_host_calls_total{app="bad",outcome="failed"}', values: 0+7x30 }
-      - { series: 'holdfast_host_calls_total{app="good",outcome="failed"}', values: 0+4x30 }
-      - { series: 'holdfast_host_calls_total{app="bad",outcome="ok"}', values: 0+100x30 }
-      - { series: 'holdfast_host_calls_total{app="good",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="command",outcome="failed"}', values: 0+7x30 }
+      - { series: 'holdfast_host_calls_total{app="good",kind="command",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="command",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="good",kind="command",outcome="ok"}', values: 0+100x30 }
     promql_expr_test:
       - expr: count by (app) (ALERTS{alertname="HoldfastCommandsFailing",alertstate="firing"})
         eval_time: 20m

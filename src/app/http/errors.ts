@@ -11,6 +11,7 @@ import { maskDetails, maskSecrets } from '../model/entity/calls/masking.js'
 import { messageOf, RejectedError } from '../model/entity/calls/outcome.js'
 import { ThrottledError } from '../model/entity/calls/visitor.js'
 import { RunOutcomeError } from '../model/workflow/errors/run-outcome-error.js'
+import type { OperationOutcome } from '../runtime/base/operations.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -20,6 +21,13 @@ export class HttpError extends HoldfastError {
     super(code, message)
     this.status = status
   }
+}
+
+/** Turns a request away for a reason that is no fault of the app, although its code could also mean one. */
+export class RefusalError extends HoldfastError {}
+
+export function stoppingError(): HoldfastError {
+  return new RefusalError('UNAVAILABLE', 'the server is stopping; try again')
 }
 
 export async function notFound(): Promise<never> {
@@ -110,6 +118,21 @@ function statusOf(error: HoldfastError): number {
   if (error instanceof HttpError) return error.status
   const status = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
   return error instanceof ThrottledError ? 429 : status
+}
+
+/** Classifies a request by the error that has ended it, in the same way for HTTP and for sockets. */
+export function requestOutcomeOf(error: unknown): OperationOutcome {
+  if (error instanceof RejectedError || error instanceof RunOutcomeError) return 'rejected'
+  if (!(error instanceof HoldfastError) || isKeyDenial(error)) return 'failed'
+  if (error instanceof RefusalError || error.code === 'OVERLOADED') return 'refused'
+  return outcomeOfStatus(statusOf(error))
+}
+
+/** As in OpenTelemetry's conventions, only a status of 500 or more is a failure of the server. */
+export function outcomeOfStatus(status: number): OperationOutcome {
+  if (status >= 500) return 'failed'
+  if (status === 429) return 'refused'
+  return status >= 400 ? 'rejected' : 'ok'
 }
 
 /** Whether a request was refused for the load of the whole app, and not for a limit of its client. */

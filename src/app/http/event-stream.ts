@@ -67,6 +67,7 @@ export async function sendEvents(exchange: Exchange, stream: EventStream): Promi
     clock.setTimer(streamMsMax, () => exchange.interrupt()),
   ]
   try {
+    exchange.meter.onStreamOpened()
     await begin(exchange)
     for await (const text of stream.texts) {
       await stream.access.expectValid()

@@ -16,6 +16,7 @@ import { expectFetchOption } from './node-handler.js'
 import { type FetchContext, HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
 import { rejectUnknownHost } from './request.js'
+import { FETCH_ROUTE } from './request-meter.js'
 import { createLimitedServer, listenOn } from './server.js'
 import { type HttpDeps, HttpService } from './service.js'
 import { setRequestHeader } from './socket/handshake-headers.js'
@@ -133,6 +134,7 @@ export class HttpGateway {
       const line = nodeRequestLine(request)
       const respond = this.#service.match(line)
       if (respond !== null) return respond(exchange)
+      if (fetch !== undefined) exchange.meter.route = FETCH_ROUTE
       // A cache must not give another site a response that was made without CORS headers.
       if (cors !== undefined) exchange.headers.Vary = 'Origin'
       if (request.headers.origin !== undefined) this.#origins.admitToOwnRoute(exchange.request, exchange.headers)

@@ -32,6 +32,7 @@ import { schedulesIn } from '../model/schedule/schedule.js'
 import { tasksIn } from '../model/workflow/api/task.js'
 import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
+import { OperationStats } from '../runtime/base/operations.js'
 import type { Assignment } from '../runtime/base/ports.js'
 import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
@@ -303,6 +304,7 @@ export async function startApp(
     network,
     userCode,
     logger,
+    operations: new OperationStats(),
     metrics: (metricsServer ?? deployment)?.metrics,
     tracer,
     limits: withPageLimits(limits, deployment?.memoryMb),
@@ -337,6 +339,7 @@ export async function startApp(
     logger,
     tracer,
     userCode,
+    operations: ports.operations,
     metrics: ports.metrics,
     limits: gatewayLimitsFor(deployment?.memoryMb),
     freeBytes: () => freeBytesOf(deployment?.memoryMb),

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, vi } from 'vitest'
 import { PrometheusHostMetrics } from '../../../src/app/process/monitoring/prometheus.js'
+import { OperationStats } from '../../../src/app/runtime/base/operations.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { root } from '../../conventions/project.js'
 
@@ -17,7 +18,7 @@ it('scrapes succeed while the store hangs, and share one read', async () => {
   const setTimer = (_: number, action: () => void) => realClock.setTimer(1, action)
   const metrics = new PrometheusHostMetrics('app', { ...realClock, setTimer, monotonicMs: () => nowMs })
   const readStored = vi.fn(() => new Promise<never>(() => {}))
-  metrics.setGaugeSource({ sampleMemory: () => [['watchers', 3]], readStored })
+  metrics.setGaugeSource({ operations: new OperationStats(), sampleMemory: () => [['watchers', 3]], readStored })
   expect(await metrics.render()).toContain('holdfast_host_store_up{app="app"} 0')
   nowMs += 60_000
   expect(await metrics.render()).toContain('holdfast_host_watchers{app="app"} 3')

@@ -33,8 +33,8 @@ it('a host reports calls, tasks, and stored work that needs attention', async ()
   for (const id of ['a', 'b', 'c']) await host.entity(Box, id).add()
   await fixture.root.put(keys.index({ app: 'app', type: 'list', number: 0 }, 'suspended', 'not in memory'), null)
   const expected = [
-    'calls_total{type="box",outcome="ok"} 3',
-    'calls_total{type="list",outcome="rejected"} 2',
+    'calls_total{kind="command",type="box",name="add",outcome="ok"} 3',
+    'calls_total{kind="command",type="list",name="reject",outcome="rejected"} 2',
     'requests_total{type="box",code="OK"} 3',
     'request_seconds_count{type="box"} 3',
     'entities{type="box"} 3',

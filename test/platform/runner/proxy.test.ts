@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
 import { listenOn } from '../../../src/app/http/server.js'
+import { renderRunnerMetrics } from '../../../src/platform/runner/node/metrics.js'
 import { HttpProxy } from '../../../src/platform/runner/node/proxy.js'
 import type { Runner } from '../../../src/platform/runner/types.js'
 
@@ -33,6 +34,7 @@ it('holds a bounded number of connections until a host is up, and skips a dead h
   onTestFinished(() => void host.close())
   addresses.push(await listenOn(host, ANY_PORT, 'a host'))
   for (const response of await Promise.all(held)) expect(await response.text()).toBe(body)
+  expect(proxy.connections.outcomes).toMatchObject({ ok: 2, refused: 1, failed: 0 })
 })
 
 it('ends a connection that waits for a host which is declared dead', async () => {
@@ -48,6 +50,16 @@ it('says where to look if no host comes up in time', async () => {
   const { url } = await startProxy((_, signal) => once(signal, 'abort').then(() => []), 10)
   const response = await fetch(url)
   expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('holdfast app status shop')])
+})
+
+it('counts a connection that gets no host as failed', async () => {
+  const { proxy, url } = await startProxy(async () => [], 10)
+  await fetch(url)
+  const page = await renderRunnerMetrics({ reservedMemoryMb: 0, crashes: new Map(), demand: () => [] } as never, 1, [
+    proxy,
+  ])
+  expect(page).toContain('holdfast_runner_connections_total{app="shop",outcome="failed"} 1\n')
+  expect(page).toContain('holdfast_runner_connection_wait_seconds_count{app="shop"} 1\n')
 })
 
 it('skips a malformed address on a public port', async () => {

@@ -50,6 +50,7 @@ export class Gateway {
     let onEnd = () => {}
     const transport: Transport = {
       request: new Request(`http://localhost${target}`, { method, headers }),
+      method,
       native: undefined,
       outgoing: undefined,
       hops: { peer: '127.0.0.1', forwardedFor: undefined },

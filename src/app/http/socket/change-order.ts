@@ -1,6 +1,6 @@
 import { BoundedSet } from '../../../common/base/bounded.js'
-import { HoldfastError } from '../../../common/base/errors.js'
 import { shedError } from '../../runtime/base/messages.js'
+import { RefusalError } from '../errors.js'
 
 type Answer = 'outcome' | 'shed' | 'noOutcome'
 
@@ -43,6 +43,6 @@ export class ChangeOrder {
     if (answer === 'outcome') return
     // Otherwise the page would send its whole backlog again, outside of its retry budget.
     if (answer === 'shed') throw shedError()
-    throw new HoldfastError('OUT_OF_ORDER', 'the preceding request has no outcome; send both again')
+    throw new RefusalError('OUT_OF_ORDER', 'the preceding request has no outcome; send both again')
   }
 }

@@ -4,8 +4,8 @@
  */
 import type { ListExtent } from '../../../browser/protocol.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { HoldfastError } from '../../../common/base/errors.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
+import { stoppingError } from '../errors.js'
 import type { ListDefinition } from '../lists/definition.js'
 import {
   expectCursorText,
@@ -53,7 +53,7 @@ async function serveWatch(request: SocketRequest, list: ListDefinition): Promise
   request.access.admitListPage(list.limit)
   await new ListStream(request, list, prepared).run(extent)
   // A watch has no last value. If the stream ends while the client is still listening, the app is closing.
-  throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+  throw stoppingError()
 }
 
 function parseExtent(sent: unknown): ListExtent {

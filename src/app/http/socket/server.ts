@@ -3,7 +3,8 @@
  * to ask it to open a new socket, perhaps to another server, before its old one is closed.
  */
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { HoldfastError } from '../../../common/base/errors.js'
+import type { HoldfastError } from '../../../common/base/errors.js'
+import { RefusalError } from '../errors.js'
 import type { HttpHandlerOptions } from '../options.js'
 import { endpointTable } from './endpoints.js'
 import { FlushQueue } from './flush-queue.js'
@@ -79,8 +80,8 @@ export class SocketServer {
   }
 
   #unavailability(): HoldfastError | null {
-    if (this.#isClosed) return new HoldfastError('UNAVAILABLE', 'the server is stopping')
-    return this.#deps.shared.isPaused() ? new HoldfastError('UNAVAILABLE', 'the app is paused') : null
+    if (this.#isClosed) return new RefusalError('UNAVAILABLE', 'the server is stopping')
+    return this.#deps.shared.isPaused() ? new RefusalError('UNAVAILABLE', 'the app is paused') : null
   }
 
   /**

@@ -10,7 +10,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HostMetrics } from '../../runtime/base/metrics.js'
-import { HttpError } from '../errors.js'
+import { HttpError, RefusalError, stoppingError } from '../errors.js'
 import type { Exchange, ServiceState } from '../exchange.js'
 import type { OriginPolicy } from '../origins.js'
 import { toRequest } from '../transport.js'
@@ -98,11 +98,11 @@ export class SocketUpgrades {
 
   /** A page cannot see the response to a failed handshake, so a mistake in the setup is also logged, once. */
   #explainOrdinaryRequest({ headers }: Request): HoldfastError {
-    if (headers.has(ID_HEADER)) return new HoldfastError('UNAVAILABLE', 'the handshake has already been refused')
+    if (headers.has(ID_HEADER)) return new RefusalError('UNAVAILABLE', 'the handshake has already been refused')
     if (!headers.has('sec-websocket-key'))
       return new HttpError(426, 'INVALID_ARGUMENT', "this route serves the WebSocket of 'holdfast/browser'")
     // A service that is closing still answers requests, as during a deploy, but has stopped taking handshakes.
-    if (this.#isDetached) return new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+    if (this.#isDetached) return stoppingError()
     const problem =
       headers.has('upgrade') || this.#attachments.size === 0
         ? 'a WebSocket cannot be opened, because the handler is not attached; call api.attach(httpServer, options)'
@@ -232,6 +232,8 @@ function refusalFor(status: number): HoldfastError {
   if (status === 401 || (status >= 300 && status < 400)) return new HoldfastError('UNAUTHENTICATED', problem)
   if (status === 403) return new HoldfastError('PERMISSION_DENIED', problem)
   if (status === 429) return new HoldfastError('OVERLOADED', problem)
-  if (status === 408 || status >= 500) return new HoldfastError('UNAVAILABLE', problem)
+  // These also stand for an overload, a pause, or a page that has left.
+  if ([408, 503, 504].includes(status)) return new RefusalError('UNAVAILABLE', problem)
+  if (status >= 500) return new HoldfastError('UNAVAILABLE', problem)
   return new HoldfastError('NOT_FOUND', `${problem}; check that the handler is mounted at the URL given to connect`)
 }

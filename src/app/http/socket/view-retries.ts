@@ -5,6 +5,7 @@ import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { isEqualValue } from '../../model/entity/values/equality.js'
+import { stoppingError } from '../errors.js'
 import type { SocketRequest } from './request.js'
 import { toWireError } from './wire-error.js'
 
@@ -36,7 +37,7 @@ export async function followWithRetries(request: SocketRequest, follow: () => Pr
     reported = summary()
     await sleep(request, backoffMs(session.random, failures, BACKOFF))
   }
-  throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+  throw stoppingError()
 }
 
 /** Returns the view's own error, or null if there was none. It throws any other error. */

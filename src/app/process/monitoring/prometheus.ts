@@ -3,6 +3,7 @@
 import { Counter, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
 import type { Clock } from '../../../common/base/ports.js'
 import type { GaugeSource, HostMetrics, MemoryGauge, Sample, StoredGauge } from '../../runtime/base/metrics.js'
+import { renderTallies } from './tally-text.js'
 
 const PREFIX = 'holdfast_host_'
 /** Scrapes within this time share one read of the store. */
@@ -43,10 +44,17 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   consumer_dead_letters: ['Entities with a commit that a consumer has dead-lettered', 'consumer'],
 }
 
+const CALLS = {
+  counter: { name: `${PREFIX}calls_total`, help: "Calls of the app's code, requests and runs that have ended" },
+  histogram: { name: `${PREFIX}call_seconds`, help: 'Duration of those calls, requests and runs' },
+}
+/** OpenTelemetry's attributes, as its exporter for Prometheus spells them. */
+const HTTP_LABELS = ['http_request_method', 'http_route', 'http_response_status_code']
+
 /** The metrics of one host, in a registry of its own, because a process can host several apps. */
 export class PrometheusHostMetrics implements HostMetrics {
   readonly #registry = new Registry()
-  readonly #calls = new Counter(this.#options('calls_total', 'Commands that have run', ['type', 'outcome']))
+  readonly #httpResponses = new Counter(this.#options('http_responses_total', 'HTTP responses', HTTP_LABELS))
   readonly #requests = new Counter(this.#options('requests_total', 'Answered requests', ['type', 'code']))
   readonly #attempts = new Counter(this.#options('task_attempts_total', 'Finished task attempts', ['task', 'outcome']))
   readonly #requestSeconds = new Histogram({
@@ -68,6 +76,7 @@ export class PrometheusHostMetrics implements HostMetrics {
   )
   readonly #gauges = new Map<string, Gauge>()
   readonly #clock: Clock
+  readonly #labels: Readonly<Record<string, string>>
   #source: GaugeSource | null = null
   /** Resolves with null if the read fails or is late. */
   #stored = Promise.resolve<Sample<StoredGauge>[] | null>(null)
@@ -76,7 +85,8 @@ export class PrometheusHostMetrics implements HostMetrics {
 
   constructor(app: string, clock: Clock, labels: Readonly<Record<string, string>> = {}) {
     this.#clock = clock
-    this.#registry.setDefaultLabels({ app, ...labels })
+    this.#labels = { app, ...labels }
+    this.#registry.setDefaultLabels(this.#labels)
     for (const [name, [help, label]] of Object.entries(GAUGES))
       this.#gauges.set(name, new Gauge(this.#options(name, help, label === undefined ? [] : [label])))
   }
@@ -85,8 +95,8 @@ export class PrometheusHostMetrics implements HostMetrics {
     this.#source = source
   }
 
-  onCall(type: string, outcome: string): void {
-    this.#calls.inc({ type, outcome })
+  onHttpResponse(method: string, route: string, status: number): void {
+    this.#httpResponses.inc({ http_request_method: method, http_route: route, http_response_status_code: status })
   }
 
   onRequest(type: string, code: string, durationMs: number | null): void {
@@ -128,7 +138,10 @@ export class PrometheusHostMetrics implements HostMetrics {
     for (const gauge of this.#gauges.values()) gauge.reset()
     for (const [name, value, label] of samples)
       this.#gauges.get(name)!.inc(label === undefined ? {} : { [GAUGES[name][1]!]: label }, value)
-    return this.#registry.metrics()
+    const tallies = [...(source?.operations.tallies ?? [])].map(
+      ([operation, tally]) => [{ ...this.#labels, ...operation }, tally] as const,
+    )
+    return `${await this.#registry.metrics()}\n${renderTallies(CALLS, tallies)}`
   }
 
   #readStored(source: GaugeSource): Promise<Sample<StoredGauge>[] | null> {

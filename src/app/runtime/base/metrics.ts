@@ -1,5 +1,7 @@
 /** The port through which a host reports its metrics. docs/reference/metrics.md explains them. */
 
+import type { OperationStats } from './operations.js'
+
 /** Gauges that are computed from the host's memory. */
 export type MemoryGauge =
   | 'paused'
@@ -36,6 +38,7 @@ export type StoredGauge =
 export type Sample<Name> = readonly [name: Name, value: number, label?: string]
 
 export interface GaugeSource {
+  readonly operations: OperationStats
   sampleMemory(): Iterable<Sample<MemoryGauge>>
   readStored(): Promise<Sample<StoredGauge>[]>
 }
@@ -44,7 +47,8 @@ export interface GaugeSource {
 export interface HostMetrics {
   /** Called once, when the host starts. */
   setGaugeSource(source: GaugeSource): void
-  onCall(type: string, outcome: 'ok' | 'rejected' | 'failed'): void
+  /** `route` is the path with its placeholders, or empty if the request has matched no exposed route. */
+  onHttpResponse(method: string, route: string, status: number): void
   /** `code` is an error code, or 'OK'. `durationMs` is null for a long poll, which waits on purpose. */
   onRequest(type: string, code: string, durationMs: number | null): void
   /** Called after each successful tick of a live state. */

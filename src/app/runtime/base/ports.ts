@@ -11,6 +11,7 @@ import type { AsyncContext } from '../../model/workflow/api/task.js'
 import type { HostScheduler } from './host-scheduler.js'
 import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
+import type { OperationStats } from './operations.js'
 import type { Tracer } from './tracing.js'
 
 /** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
@@ -121,6 +122,8 @@ export interface AppPorts {
   readonly network: HostNetwork
   readonly userCode: UserCodeRunner
   readonly logger: Logger
+  /** Counts the outcomes of the user's code. The HTTP services of the app share it. */
+  readonly operations: OperationStats
   /** Undefined unless the host exports metrics. */
   readonly metrics?: HostMetrics | undefined
   /** Undefined unless tracing is on. */

@@ -3,6 +3,7 @@ import { LIMITER, parseLimiterId } from '../../model/limit/protocol.js'
 import { estimateLength } from '../../model/limit/queue.js'
 import type { LimiterState } from '../../model/limit/state.js'
 import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../base/metrics.js'
+import type { OperationStats } from '../base/operations.js'
 import { readConsumer } from '../storage/inspect/consumers.js'
 import { readLimiter } from '../storage/inspect/limits.js'
 import { readIndexKeys, shardsOf } from '../storage/inspect/lists.js'
@@ -20,6 +21,10 @@ export class HostGauges implements GaugeSource {
 
   constructor(owner: ShardOwner) {
     this.#owner = owner
+  }
+
+  get operations(): OperationStats {
+    return this.#owner.ports.operations
   }
 
   *sampleMemory(): Iterable<Sample<MemoryGauge>> {

@@ -8,6 +8,7 @@ import {
   type ViewCall,
   type ViewInvocation,
 } from '../../model/entity/views/view.js'
+import { type OperationOutcome, OTHER, outcomeOfFailure } from '../base/operations.js'
 import type { Invocation } from '../base/ports.js'
 import { logHandlerError } from './log-messages.js'
 import { quarantineError } from './quarantine.js'
@@ -72,9 +73,31 @@ export class HandlerGuard {
     const timeLimit = this.timeLimitOf(handler)
     const invocation = { handler, input, timeLimit }
     const error = this.quarantineErrorOf(invocation)
-    if (error !== null) return { failed: error.code, message: error.message }
-    const onFailure = (failure: HoldfastError) => this.maybeLogViewFailure(failure)
-    return this.run(() => evaluate({ ...request, timeLimit, onFailure }), invocation)
+    if (error !== null) {
+      this.countView(request, 'failed', null)
+      return { failed: error.code, message: error.message }
+    }
+    let outcome: OperationOutcome = 'ok'
+    const onRejection = () => {
+      outcome = 'rejected'
+    }
+    const onFailure = (failure: HoldfastError) => {
+      outcome = outcomeOfFailure(failure)
+      this.maybeLogViewFailure(failure)
+    }
+    const { clock } = this.#entity.shard.host.ports
+    const startedMs = clock.monotonicMs()
+    const result = this.run(() => evaluate({ ...request, timeLimit, onRejection, onFailure }), invocation)
+    this.countView(request, outcome, clock.monotonicMs() - startedMs)
+    return result
+  }
+
+  /** Counts an evaluation of a view of the durable state. A caller can ask for any name. */
+  countView({ view }: ViewInvocation, outcome: OperationOutcome, durationMs: number | null): void {
+    const { host, definition } = this.#entity.shard
+    if (!definition.isUserCode) return
+    const name = definition.views.has(view) ? view : OTHER
+    host.ports.operations.record({ kind: 'view', type: definition.type, name }, outcome, durationMs)
   }
 
   /** Logs the failure of a view, unless its caller is at fault, or this entity has logged one recently. */

@@ -27,7 +27,9 @@ export function serveQuery(
 
   const cpuAccounts = cpuAccountsOf(request.caller, request.visitor)
   const evaluate = () => guard.runView(request, (call) => machine.view(call))
-  const result = cpuQuotas.maybeRefuse(cpuAccounts) ?? cpuQuotas.meter(cpuAccounts, evaluate)
+  const refusal = cpuQuotas.maybeRefuse(cpuAccounts)
+  if (refusal !== null) guard.countView(request, 'refused', null)
+  const result = refusal ?? cpuQuotas.meter(cpuAccounts, evaluate)
   const outcome = result instanceof Uint8Array ? result : encode(result)
 
   shard.trackViewBytes(outcome.length)

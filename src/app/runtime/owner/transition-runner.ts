@@ -4,6 +4,7 @@ import type { EntityMachine, Transition } from '../../model/entity/machine.js'
 import type { Receiver } from '../../model/entity/messages/message-queues.js'
 import { ReceiverFullError, type SendGate } from '../../model/entity/messages/send-gate.js'
 import { entityName, type Suspension } from '../../model/entity/rows.js'
+import type { Operation, OperationOutcome } from '../base/operations.js'
 import type { Invocation } from '../base/ports.js'
 import type { ActiveEntity } from './active-entity.js'
 import { logHandlerError } from './log-messages.js'
@@ -16,6 +17,8 @@ export interface TransitionAttempt {
   readonly take: () => Transition | null
   /** Set if a handler of the user runs, which can be quarantined. */
   readonly invocation?: Invocation | undefined
+  /** Under which name that handler is counted. */
+  readonly operation?: Omit<Operation, 'type'> | undefined
   /** Called if a handler of the user has failed. Whoever has asked for the transition decides when to try again. */
   readonly onFailure?: (error: HoldfastError) => void
   /** If the transition sends to a receiver that the gate considers full, it is undone, and `onRefused` is called. */
@@ -53,7 +56,24 @@ export class TransitionRunner {
    * Takes and records a transition. Returns false if it has failed or was refused, after which the entity may be
    * reloading.
    */
-  attempt(machine: EntityMachine, { take, invocation, onFailure, gate, onRefused }: TransitionAttempt): boolean {
+  attempt(machine: EntityMachine, attempt: TransitionAttempt): boolean {
+    const { type, isUserCode } = machine.definition
+    const { clock, operations } = this.#entity.shard.host.ports
+    const startedMs = clock.monotonicMs()
+    const outcome = this.#take(machine, attempt)
+    if (isUserCode && attempt.operation !== undefined) {
+      const { kind, name } = attempt.operation
+      operations.record({ kind, type, name }, outcome, clock.monotonicMs() - startedMs)
+    }
+    return outcome === 'ok'
+  }
+
+  endBackoff(): void {
+    this.#failuresInARow = 0
+    this.backoffUntilMs = 0
+  }
+
+  #take(machine: EntityMachine, { take, invocation, onFailure, gate, onRefused }: TransitionAttempt): OperationOutcome {
     const entity = this.#entity
     try {
       const quarantineError = invocation && entity.guard.quarantineErrorOf(invocation)
@@ -61,19 +81,14 @@ export class TransitionRunner {
       const transition = entity.guard.run(() => machine.withGate(gate, take), invocation)
       if (transition !== null) entity.record(machine, transition)
       this.#failuresInARow = 0
-      return true
+      return 'ok'
     } catch (error) {
       if (error instanceof ReceiverFullError) onRefused?.(error.receiver)
       else if (error instanceof HoldfastError) this.#onFailure(machine, error, onFailure)
       else throw error
       entity.reloadIfStale()
-      return false
+      return error instanceof ReceiverFullError ? 'refused' : 'failed'
     }
-  }
-
-  endBackoff(): void {
-    this.#failuresInARow = 0
-    this.backoffUntilMs = 0
   }
 
   #onFailure(machine: EntityMachine, error: HoldfastError, onUserFailure: TransitionAttempt['onFailure']): void {

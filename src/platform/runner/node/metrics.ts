@@ -1,4 +1,5 @@
 import { Counter, Gauge, Registry } from 'prom-client'
+import { renderTallies } from '../../../app/process/monitoring/tally-text.js'
 import type { AppDemand, Runner } from '../types.js'
 import type { HttpProxy } from './proxy.js'
 
@@ -13,8 +14,17 @@ const APP_GAUGES: Readonly<Record<string, readonly [help: string, read: (demand:
   consecutive_crashes: ['Hosts that crashed in a row.', ({ crashes }) => crashes],
 }
 
+const CONNECTIONS = {
+  counter: { name: 'holdfast_runner_connections_total', help: 'HTTP connections, by whether they got a host.' },
+  histogram: { name: 'holdfast_runner_connection_wait_seconds', help: 'Time for which they waited for a host.' },
+}
+
 /** Renders a runner's metrics for Prometheus. Each app appears on one runner only, its scaler. */
-export function renderRunnerMetrics(runner: Runner, memoryMb: number, proxies: readonly HttpProxy[]): Promise<string> {
+export async function renderRunnerMetrics(
+  runner: Runner,
+  memoryMb: number,
+  proxies: readonly HttpProxy[],
+): Promise<string> {
   const registry = new Registry()
   const gauge = (name: string, help: string, ...labelNames: string[]) =>
     new Gauge({ name: `holdfast_runner_${name}`, help, labelNames, registers: [registry] })
@@ -36,7 +46,8 @@ export function renderRunnerMetrics(runner: Runner, memoryMb: number, proxies: r
     registers: [registry],
   })
   for (const [app, count] of runner.crashes) crashes.inc({ app }, count)
-  return registry.metrics()
+  const tallies = proxies.map((proxy) => [{ app: proxy.app }, proxy.connections] as const)
+  return `${await registry.metrics()}\n${renderTallies(CONNECTIONS, tallies)}`
 }
 
 /** Joins the output of several registries. The text format allows each metric only one header and one group of lines. */

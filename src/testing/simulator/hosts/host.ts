@@ -3,6 +3,7 @@ import { DEFINITION_OPTION_TYPES } from '../../../app/model/entity/definition.js
 import { appLimits } from '../../../app/model/entity/limits.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
 import { HostScheduler } from '../../../app/runtime/base/host-scheduler.js'
+import { OperationStats } from '../../../app/runtime/base/operations.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
 import { entityRestorerOf, hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
@@ -42,6 +43,7 @@ export class SimHost implements SimulatedHost {
   process!: SimProcess
   db!: Holdfast
   scheduler!: HostScheduler
+  operations!: OperationStats
   #app!: App
   readonly #deps: SimHostDeps
   #starts = 0
@@ -176,6 +178,7 @@ export class SimHost implements SimulatedHost {
     process.wallOffsetMs = this.#skewMs
     this.process = process
     this.scheduler = new HostScheduler(process.clock)
+    this.operations = new OperationStats()
     this.db = new HoldfastClient(core, 'msgpack')
     this.#ended = new Promise((resolve) => {
       this.#onEnd = resolve
@@ -186,6 +189,7 @@ export class SimHost implements SimulatedHost {
       versions: core,
       clock: process.clock,
       scheduler: this.scheduler,
+      operations: this.operations,
       random: cluster.random.fork(`${this.endpoint} ${++this.#starts}`),
       network: network.forProcess(this.endpoint, process),
       // The context is clean, as in production. Unhandled rejections are left to the test runner, which reports them.

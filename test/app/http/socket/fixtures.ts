@@ -96,7 +96,7 @@ export type Config = ReturnType<typeof configWith>
 
 interface WorldOptions extends HttpHandlerOptions {
   readonly authorize?: AccessRule
-  readonly deps?: Pick<HttpDeps, 'guard' | 'tracer' | 'freeBytes'>
+  readonly deps?: Pick<HttpDeps, 'guard' | 'tracer' | 'freeBytes' | 'operations'>
   readonly limits?: Partial<GatewayLimits>
 }
 

@@ -51,7 +51,8 @@ export function evaluateWatch(entity: CalledEntity, state: EntityState, call: Vi
 
 function reportError(entity: CalledEntity, call: ViewCall, error: unknown): Outcome {
   const { outcome, failure } = outcomeOfError(entity, { kind: 'view', name: call.view }, error)
-  if (failure !== null) call.onFailure?.(failure)
+  if (failure === null) call.onRejection?.()
+  else call.onFailure?.(failure)
   return outcome
 }
 

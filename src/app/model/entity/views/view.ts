@@ -29,6 +29,8 @@ export interface ViewCall extends ViewInvocation {
   readonly timeLimit?: TimeLimit | undefined
   /** Gets the error of a durable view that has failed. Unlike the outcome, it has the stack trace. */
   readonly onFailure?: (error: HoldfastError) => void
+  /** Called if a durable view has no value, but nobody is at fault. */
+  readonly onRejection?: () => void
 }
 
 /** Validates the option `views` or `live.views`, which `option` names. */

@@ -24,8 +24,8 @@ export class LazyHostMetrics implements HostMetrics {
     this.#record((metrics) => metrics.setGaugeSource(...args))
   }
 
-  onCall(...args: Parameters<HostMetrics['onCall']>): void {
-    this.#record((metrics) => metrics.onCall(...args))
+  onHttpResponse(...args: Parameters<HostMetrics['onHttpResponse']>): void {
+    this.#record((metrics) => metrics.onHttpResponse(...args))
   }
 
   onRequest(...args: Parameters<HostMetrics['onRequest']>): void {

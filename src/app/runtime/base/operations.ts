@@ -1,0 +1,100 @@
+/**
+ * Counts how each operation of an app has ended, and how long it took (decision 0340). Prometheus, the console and the CLI
+ * all get their figures from here.
+ */
+
+/** Where the user's code runs, or a visitor is answered. docs/reference/metrics.md explains each kind. */
+export type OperationKind =
+  | 'command'
+  | 'view'
+  | 'liveView'
+  | 'timer'
+  | 'tick'
+  | 'handler'
+  | 'load'
+  | 'consumer'
+  | 'task'
+  | 'step'
+  | 'function'
+  | 'run'
+  | 'hook'
+  | 'http'
+  | 'socket'
+
+/** All three fields come from the app's definitions or from a fixed set, and never from a request. */
+export interface Operation {
+  readonly kind: OperationKind
+  /** The entity type, workflow or consumer. It is empty if the operation belongs to none. */
+  readonly type: string
+  /** It is empty if the type has only one operation of this kind. */
+  readonly name: string
+}
+
+/**
+ * - `rejected`: the answer was no, as with a `RejectedError`, invalid arguments or a 404.
+ * - `refused`: it was turned away for now, because of a limit, an overload, a pause or a shutdown.
+ * - `failed`: the app has a fault, or something that it depends on.
+ * - `cancelled`: whoever wanted it has given up.
+ */
+export const OUTCOMES = ['ok', 'rejected', 'refused', 'failed', 'cancelled'] as const
+export type OperationOutcome = (typeof OUTCOMES)[number]
+
+/** Stands for a name that the app has not defined, as in OpenTelemetry's conventions. */
+export const OTHER = '_OTHER'
+
+/** The inclusive upper bounds of the buckets of durations. One more bucket holds all that took longer. */
+export const DURATION_BOUNDS_MS: readonly number[] = [
+  0.25, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,
+]
+
+/** The totals of one operation since its process started. */
+export class Tally {
+  readonly outcomes: Record<OperationOutcome, number> = { ok: 0, rejected: 0, refused: 0, failed: 0, cancelled: 0 }
+  /** How many durations fell into each bucket of `DURATION_BOUNDS_MS`. They are not cumulative. */
+  readonly buckets: number[] = new Array(DURATION_BOUNDS_MS.length + 1).fill(0)
+  totalMs = 0
+
+  /** `durationMs` is null if there is none to measure, as when nothing has run. */
+  add(outcome: OperationOutcome, durationMs: number | null): void {
+    this.outcomes[outcome]++
+    if (durationMs === null) return
+    let bucket = 0
+    while (bucket < DURATION_BOUNDS_MS.length && durationMs > DURATION_BOUNDS_MS[bucket]!) bucket++
+    this.buckets[bucket]!++
+    this.totalMs += durationMs
+  }
+}
+
+/** The tallies of one app in one process. An operation appears once it has first ended. */
+export class OperationStats {
+  readonly #tallies = new Map<Operation, Tally>()
+  /** By kind, type and name. Nested maps spare each call the building and hashing of a key. */
+  readonly #index = new Map<OperationKind, Map<string, Map<string, Tally>>>()
+
+  /** An operation keeps the same key object. */
+  get tallies(): ReadonlyMap<Operation, Tally> {
+    return this.#tallies
+  }
+
+  /** Counts an operation that has ended. `durationMs` is null if there is none to measure. */
+  record(operation: Operation, outcome: OperationOutcome, durationMs: number | null): void {
+    const tally = this.#index.get(operation.kind)?.get(operation.type)?.get(operation.name) ?? this.#add(operation)
+    tally.add(outcome, durationMs)
+  }
+
+  #add({ kind, type, name }: Operation): Tally {
+    const byType = this.#index.get(kind) ?? new Map<string, Map<string, Tally>>()
+    const byName = byType.get(type) ?? new Map<string, Tally>()
+    const tally = new Tally()
+    byName.set(name, tally)
+    byType.set(type, byName)
+    this.#index.set(kind, byType)
+    this.#tallies.set({ kind, type, name }, tally)
+    return tally
+  }
+}
+
+/** Classifies the error of a command or view. Its caller is at fault for an unknown name or invalid arguments. */
+export function outcomeOfFailure({ code }: { readonly code: string }): OperationOutcome {
+  return code === 'INVALID_ARGUMENT' ? 'rejected' : 'failed'
+}
