@@ -230,12 +230,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The host cannot read its shards in time, so alerts about their contents cannot fire.
-      - alert: HoldfastCommandsFailing
-        expr: sum by (app, type) (rate(holdfast_host_calls_total{kind="command",outcome="failed"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_calls_total{kind="command"}[5m]))
-        for: 10m
+      # The console and `holdfast app status` apply the same rule. The other kinds are retried, and are listed if their failure lasts.
+      - alert: HoldfastOperationFailing
+        expr: >-
+          (sum without (outcome) (increase(holdfast_host_calls_total{outcome="failed",kind!~"timer|tick|handler|load|consumer"}[5m])) >= 5)
+          > 0.05 * sum without (outcome) (increase(holdfast_host_calls_total{outcome=~"ok|rejected|failed"}[5m]))
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: More than 5% of commands fail. See the hosts' logs.
+          summary: "Over 5% of an operation fail on this host: {{ $labels.kind }} {{ $labels.type }} {{ $labels.name }}. See the app's log."
       - alert: HoldfastHostRequestsFailing
         expr: sum by (app, type) (rate(holdfast_host_requests_total{code!="OK"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_requests_total[5m]))
         for: 10m
@@ -248,12 +251,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than 1% of requests take over a second.
-      - alert: HoldfastTasksFailing
-        expr: sum by (app, task) (rate(holdfast_host_task_attempts_total{outcome="failed"}[5m])) > 0.05 * sum by (app, task) (rate(holdfast_host_task_attempts_total[5m]))
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: More than 5% of the task's attempts fail.
       # No duration is too long for every task, so this compares each task's mean with its own past.
       - alert: HoldfastTasksSlow
         expr: >-
@@ -375,6 +372,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The app's hosts keep crashing. See `holdfast app status` and `holdfast logs`.
+      - alert: HoldfastVisitorsWithoutHost
+        expr: >-
+          (sum without (outcome) (increase(holdfast_runner_connections_total{outcome="failed"}[5m])) >= 5)
+          > 0.05 * sum without (outcome) (increase(holdfast_runner_connections_total{outcome=~"ok|failed"}[5m]))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The runner finds no host for over 5% of the app's HTTP connections. See `holdfast app status`.
       - alert: HoldfastAppLacksMemory
         expr: sum by (job, app) (holdfast_runner_unplaced_hosts) > 0
         for: 10m

@@ -322,12 +322,18 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_host_calls_total{app="bad",kind="command",outcome="failed"}', values: 0+7x30 }
-      - { series: 'holdfast_host_calls_total{app="good",kind="command",outcome="failed"}', values: 0+4x30 }
-      - { series: 'holdfast_host_calls_total{app="bad",kind="command",outcome="ok"}', values: 0+100x30 }
-      - { series: 'holdfast_host_calls_total{app="good",kind="command",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="hook",outcome="failed"}', values: 0+7x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="hook",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="hook",outcome="refused"}', values: 0+1000x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",kind="view",outcome="ok"}', values: 0+1000x30 }
+      - { series: 'holdfast_host_calls_total{app="good",kind="hook",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_host_calls_total{app="good",kind="hook",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="rejecting",kind="hook",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_host_calls_total{app="rejecting",kind="hook",outcome="rejected"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="rare",kind="run",outcome="failed"}', values: 0+0.5x30 }
+      - { series: 'holdfast_host_calls_total{app="retrying",kind="timer",outcome="failed"}', values: 0+7x30 }
     promql_expr_test:
-      - expr: count by (app) (ALERTS{alertname="HoldfastCommandsFailing",alertstate="firing"})
+      - expr: count by (app) (ALERTS{alertname="HoldfastOperationFailing",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
@@ -350,16 +356,6 @@ tests:
       - { series: 'holdfast_host_request_seconds_bucket{app="good",le="+Inf"}', values: 0+100x30 }
     promql_expr_test:
       - expr: count by (app) (ALERTS{alertname="HoldfastHostRequestsSlow",alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
-  - interval: 1m
-    input_series:
-      - { series: 'holdfast_host_task_attempts_total{app="bad",outcome="failed"}', values: 0+7x30 }
-      - { series: 'holdfast_host_task_attempts_total{app="good",outcome="failed"}', values: 0+4x30 }
-      - { series: 'holdfast_host_task_attempts_total{app="bad",outcome="completed"}', values: 0+100x30 }
-      - { series: 'holdfast_host_task_attempts_total{app="good",outcome="completed"}', values: 0+100x30 }
-    promql_expr_test:
-      - expr: count by (app) (ALERTS{alertname="HoldfastTasksFailing",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
@@ -516,6 +512,16 @@ tests:
       - { series: 'holdfast_runner_host_crashes_total{app="good"}', values: 0x10 2x20 }
     promql_expr_test:
       - expr: count by (app) (ALERTS{alertname="HoldfastAppCrashLooping",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_runner_connections_total{app="bad",outcome="failed"}', values: 0+7x30 }
+      - { series: 'holdfast_runner_connections_total{app="bad",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_runner_connections_total{app="good",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_runner_connections_total{app="good",outcome="ok"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastVisitorsWithoutHost",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m

@@ -24,6 +24,7 @@ const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'overloaded', 'size', '
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
+  failing: 'Show the app',
   noHost: 'Show hosts',
   overloaded: 'Show hosts',
   timer: 'Inspect and retry',
@@ -214,6 +215,7 @@ function toneOfProblem({ kind }: Problem): AttentionItem['tone'] {
 function repairUrl({ kind, app, type, id }: Problem): string {
   switch (kind) {
     case 'deployment':
+    case 'failing':
     case 'unchecked':
       return urlOf(PATHS.app, { app })
     case 'noHost':

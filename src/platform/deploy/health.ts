@@ -1,6 +1,7 @@
 /** The state and the problems of an app, whether it is deployed or has self-managed hosts. */
 
-import { keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
+import { type HeartbeatRow, keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
+import { describeFailing, failingOperationsOf } from '../../app/runtime/diagnostics/failing-operations.js'
 import {
   orUnchecked,
   type Problem,
@@ -75,6 +76,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const ofTypes = checked.map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
   const problems = [
     ...deploymentProblems(app, deployment, pause),
+    ...failingProblems(app, hosts),
     ...overloadProblems(app, hosts),
     ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
     ...(await Promise.all(ofTypes)).flat(),
@@ -117,6 +119,15 @@ async function rolledBackProblems(
     })),
   )
   return findings.map((finding) => ({ app, ...finding }))
+}
+
+/** One cause often fails many operations, so they make one problem. */
+function failingProblems(app: string, hosts: readonly Pick<HeartbeatRow, 'failing' | 'isDraining'>[]): Problem[] {
+  const failing = failingOperationsOf(hosts)
+  if (failing.length === 0) return []
+  return [
+    { app, kind: 'failing', count: failing.length, cause: `${describeFailing(failing)}; the app's log has the errors` },
+  ]
 }
 
 function overloadProblems(app: string, hosts: readonly { host: string; overload?: Overload }[]): Problem[] {

@@ -49,6 +49,9 @@ export const isHostRow = withFields({
 
 export const isHeartbeatRow = withFields({
   overload: optional(withFields({ queue: isString, waitMs: isNumber })),
+  failing: optional(
+    listOf(withFields({ kind: isString, type: isString, name: isString, failed: isCount, total: isCount })),
+  ),
   shards: isCount,
   activations: isCount,
   tasks: recordOf(withFields({ concurrency: isNumber, running: isNumber })),

@@ -4,6 +4,7 @@
  * on the number of entities.
  *
  * The less obvious kinds of problem:
+ * - `failing`: too many recent answers of a command, a route or another operation were failures.
  * - `tick`, `presence`: a tick or a presence handler throws.
  * - `size`: an entity still works, but has passed half of a limit on its state or its index entries.
  * - `suspended`: an entity was stopped because its code did not return.
@@ -46,6 +47,7 @@ const CONCURRENT_SHARDS = 32
 
 /** The name of each kind of problem that is counted, in the singular and the plural. */
 const NAMES = {
+  failing: ['failing operation', 'failing operations'],
   timer: ['entity with a failing timer', 'entities with failing timers'],
   tick: ['entity with a failing tick', 'entities with failing ticks'],
   presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
