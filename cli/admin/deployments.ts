@@ -35,7 +35,9 @@ export function withDeployment<T>(
   return withCluster(context, options, async (db) => {
     await requirePermission(db, permission, app)
     if (!mayBeNew) await readSpec({ db, app })
-    return action({ db, clock: realClock, app, timeoutMs: Math.max(RUNNER_TIMEOUT_MS, options.timeout) })
+    const timeoutMs = Math.max(RUNNER_TIMEOUT_MS, options.timeout)
+    const onProgress = (line: string) => context.terminal.note(`${printable(line)}\n`)
+    return action({ db, clock: realClock, app, timeoutMs, onProgress })
   })
 }
 

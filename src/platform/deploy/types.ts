@@ -18,6 +18,8 @@ export interface DeployContext {
   readonly timeoutMs?: number | undefined
   /** How often to look for the runners' progress. The default is 100. */
   readonly pollMs?: number
+  /** Gets a line now and then during a long wait, such as that for a new index. */
+  readonly onProgress?: (line: string) => void
 }
 
 export type AppStore = Pick<DeployContext, 'db' | 'app'>

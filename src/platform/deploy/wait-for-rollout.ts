@@ -2,7 +2,9 @@
 
 import { hostLabel } from '../../app/model/entity/shard/host-name.js'
 import type { IndexStatus } from '../../app/model/index-types.js'
+import { describeFailing, failingOperationsOf } from '../../app/runtime/diagnostics/failing-operations.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
+import { HEARTBEAT_MS } from '../../app/runtime/routing/failure-detector.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
 import { describeBuild, describeRefresh, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -17,6 +19,8 @@ import { poll, readClusterTime, WAIT_TIMEOUT_MS } from './waiting.js'
 /** A host whose last heartbeat is this old has lost its lease, which it may have renewed a little after that heartbeat. */
 const SILENT_MS = ASSIGNMENT_LEASE_MS + 2_000
 const INDEX_WAIT_MS = 5_000
+/** How often a rollout looks at the build of an index that it waits for. */
+const PROGRESS_INTERVAL_MS = 5_000
 const CANNOT_RUN: readonly AppStatus['state'][] = ['stopped', 'no release', 'no runner']
 
 /** The registered hosts of earlier generations that have not confirmed that they take no new work. */
@@ -31,7 +35,8 @@ interface OldHosts {
  * for example that the app cannot run at the moment, in which case the change takes effect when it can.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the new hosts crash. `CONDITION_FAILED` if `isActivation` is set and
- * another release has been activated since. `UNAVAILABLE` if the hosts are not replaced in time.
+ * another release has been activated since. `UNAVAILABLE` if the hosts are not replaced in time. That time starts
+ * again whenever the build of a new index has advanced.
  */
 export async function waitForRollout(
   context: DeployContext,
@@ -47,7 +52,7 @@ export async function waitForRollout(
   const warnings = canRun || isExpected ? [] : [`${app} is not running: ${reason}`]
   if (canRun && state === 'paused') warnings.push(`${app} is paused: ${reason}`)
   let running: OldHosts['running'] = []
-  const outcome = await poll({ ...context, timeoutMs: timeoutMs + changed.minHealthyMs }, async () => {
+  const readOutcome = async () => {
     const { spec, plan } = await readAppRows(context)
     const failure = failureOf(changed, plan, isActivation)
     if (failure !== null) return { failure }
@@ -56,10 +61,16 @@ export async function waitForRollout(
     const old = await readOldHosts(context, changed, plan)
     running = old.running
     return running.length > 0 ? undefined : { warnings: old.silent.map(silentHostWarning) }
-  })
+  }
+  const outcome = await pollWhileBuilding(
+    { ...context, timeoutMs: timeoutMs + changed.minHealthyMs },
+    changed,
+    readOutcome,
+  )
   if (outcome?.warnings !== undefined) {
     const unbuilt = canRun && isActivation ? await waitForIndexes(context) : []
-    return [...warnings, ...outcome.warnings, ...unbuilt]
+    const failing = canRun && isActivation ? await failureWarnings(context, changed) : []
+    return [...warnings, ...outcome.warnings, ...unbuilt, ...failing]
   }
   if (outcome !== undefined) throw await failureError(context, outcome.failure, isActivation)
   const problem =
@@ -68,6 +79,55 @@ export async function waitForRollout(
       : `its hosts have not been replaced yet, and any earlier ones keep serving: ${(await readStatus()).reason}`
   const advice = `Follow it with \`holdfast app status ${app}\``
   throw new HoldfastError('UNAVAILABLE', `the change to ${app} is stored, but ${problem}. ${advice}`)
+}
+
+/** Like `poll`, but reports the build of an index that the new hosts wait for, and has no timeout while that advances. */
+async function pollWhileBuilding<T>(
+  context: DeployContext,
+  changed: AppSpec,
+  read: () => Promise<T | undefined>,
+): Promise<T | undefined> {
+  const { clock, timeoutMs = WAIT_TIMEOUT_MS } = context
+  let untilMs = clock.monotonicMs() + timeoutMs
+  let reported: string | undefined
+  while (clock.monotonicMs() < untilMs) {
+    const intervalMs = Math.min(PROGRESS_INTERVAL_MS, untilMs - clock.monotonicMs())
+    const value = await poll({ ...context, timeoutMs: intervalMs }, read)
+    if (value !== undefined) return value
+    const build = await readAwaitedIndex(context, changed)
+    if (build === undefined || build === reported) continue
+    reported = build
+    context.onProgress?.(`waiting for ${build}`)
+    untilMs = clock.monotonicMs() + timeoutMs
+  }
+  return undefined
+}
+
+async function readAwaitedIndex(context: DeployContext, changed: AppSpec): Promise<string | undefined> {
+  const { hosts } = await readAppStatus(context.db, context.app, await readClusterTime(context))
+  return hosts.find(({ generation, load }) => generation === changed.generation && load?.awaitedIndex)?.load
+    ?.awaitedIndex
+}
+
+/** Returns a warning if operations are failing on the new hosts. */
+async function failureWarnings(context: DeployContext, changed: AppSpec): Promise<string[]> {
+  const { db, app } = context
+  const readNewHosts = async () => {
+    const { hosts } = await readAppRegistry(db, app)
+    return [...hosts.values()].filter(
+      ({ planned, silentSinceMs }) => planned?.generation === changed.generation && silentSinceMs === null,
+    )
+  }
+  // The visitors may only just have moved over, so wait for the next heartbeats. A deploy without a canary phase is urgent.
+  if (changed.minHealthyMs > 0) {
+    const movedMs = await readClusterTime(context)
+    const haveReported = async () => (await readNewHosts()).every(({ writtenMs }) => writtenMs >= movedMs) || undefined
+    await poll({ ...context, timeoutMs: 2 * HEARTBEAT_MS }, haveReported)
+  }
+  const failing = failingOperationsOf(await readNewHosts())
+  if (failing.length === 0) return []
+  const advice = `It stays active. See \`holdfast logs ${app}\`, then fix the cause or run \`holdfast rollback ${app}\``
+  return [`release ${changed.release} of ${app} is already failing: ${describeFailing(failing)}. ${advice}`]
 }
 
 /** Waits briefly for the release's indexes, and returns a warning for each that is not up to date yet. */

@@ -3,6 +3,7 @@ import { withRebuilt } from '../../../../src/app/model/entity/indexes/catalog.js
 import { BuildPacer } from '../../../../src/app/runtime/owner/indexes/pacer.js'
 import { updateCatalog } from '../../../../src/app/runtime/storage/indexes/catalog.js'
 import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
+import { deploy } from '../../../../src/platform/deploy/operations.js'
 import { SETTINGS } from '../../../sim/serverless/model.js'
 import { APP, withRunner } from '../../../sim/serverless/platform.js'
 import { Auction, auction, openAuctions, prices, SHARDS, Unindexed } from './auctions.js'
@@ -44,6 +45,32 @@ it('the earlier release keeps serving until the new indexes are built', () =>
     expect((await platform.status()).reason).toMatch(/waiting for the index byPrice of auction: 3 of 4.*entity a:/)
     await lot.edit({ price: 1 })
     expect((await deployed).warnings).toEqual([])
+  }))
+
+it('a deploy reports a build that outlasts its timeout, and waits for it', () =>
+  withRunner(async (platform) => {
+    await platform.deploy({ ...exporting(Unindexed), settings: { ...SETTINGS, minHosts: 1 } })
+    await openAuctions(await platform.addCaller(), 40)
+    // Each shard takes 40 s longer than the one before.
+    let pages = 0
+    const reserve = vi
+      .spyOn(BuildPacer.prototype, 'reserve')
+      .mockImplementation(() => 40_000 * Math.min(++pages, SHARDS))
+    onTestFinished(() => reserve.mockRestore())
+    const lines: string[] = []
+    const startedMs = platform.clock.monotonicMs()
+    await deploy({ ...platform.context(), onProgress: (line) => lines.push(line) }, platform.bundle(exporting(Auction)))
+    expect(platform.clock.monotonicMs() - startedMs).toBeGreaterThan(120_000)
+    expect(lines).toContainEqual(
+      expect.stringMatching(/^waiting for the index \w+ of auction: 2 of 4 shards are complete/),
+    )
+  }))
+
+it('a deploy gives up on a build that does not advance', () =>
+  withRunner(async (platform) => {
+    await platform.deploy({ ...exporting(Unindexed), settings: { ...SETTINGS, minHosts: 1 } })
+    await (await platform.addCaller()).entity(Auction, 'a').edit({ price: {} as never })
+    await expect(platform.deploy(exporting(Auction))).rejects.toThrow(/is stored, but.*blocked by the entity a:/)
   }))
 
 it('a release with a higher version takes the shards first, and then completes its indexes', () =>
