@@ -227,6 +227,7 @@ function hostRows(): Row[] {
     ),
     row('a request to a worker', 'host', ['worker', 1, { op: 'list', type: 'waiting', shard: 0 }]),
     row('release a shard', 'host', ['release', 1, 'none', 0]),
+    row('the totals of its operations', 'inspect-app', ['operations', 1]),
   ]
 }
 

@@ -65,6 +65,9 @@ export class Tally {
   }
 }
 
+/** An operation with its tally, as plain data. */
+export type OperationTotals = Operation & Readonly<Pick<Tally, 'outcomes' | 'buckets' | 'totalMs'>>
+
 /** The tallies of one app in one process. An operation appears once it has first ended. */
 export class OperationStats {
   readonly #tallies = new Map<Operation, Tally>()

@@ -69,6 +69,11 @@ export class CallerGuard {
     if (isHostOnly) this.#principal.requireApp('host', this.#directory.app)
   }
 
+  /** @throws HoldfastError unless the peer may inspect all types of the app. */
+  requireInspect(): void {
+    this.#principal.requireApp('inspect', this.#directory.app)
+  }
+
   onProtocolError(error: unknown): void {
     // A missing permission has already been logged by the permission check.
     if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.logRejection(messageOf(error))

@@ -1,17 +1,21 @@
 import type { Principal } from '../../../common/access/principal.js'
+import { encode } from '../../model/entity/values/values.js'
 import {
   clientOf,
   DONE,
   type Envelope,
   type Failure,
   failure,
+  failureOf,
   HOST_PROTOCOL_VERSION,
+  type HostReply,
   isMessage,
   type Respond,
   replyBytes,
   SHED,
   senderOf,
 } from '../base/messages.js'
+import type { OperationTotals } from '../base/operations.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
@@ -155,6 +159,21 @@ export class InboundConnections {
     } else if (envelope[0] === 'release') {
       const [, requestId, type, shard] = envelope
       this.#host.release(type, shard, () => channel.send(['reply', requestId, DONE]))
+    } else if (envelope[0] === 'operations') {
+      const reply = this.#reportOperations(guard)
+      channel.send(['reply', envelope[1], reply], replyBytes(reply))
     }
+  }
+
+  #reportOperations(guard: CallerGuard | undefined): HostReply {
+    try {
+      guard?.requireInspect()
+    } catch (error) {
+      return failureOf(error)
+    }
+    const totals = [...this.#ports.operations.tallies].map(
+      ([operation, { outcomes, buckets, totalMs }]): OperationTotals => ({ ...operation, outcomes, buckets, totalMs }),
+    )
+    return { type: 'outcomes', outcomes: [encode(totals)] }
   }
 }

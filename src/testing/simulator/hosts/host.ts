@@ -6,7 +6,14 @@ import { HostScheduler } from '../../../app/runtime/base/host-scheduler.js'
 import { OperationStats } from '../../../app/runtime/base/operations.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
-import { entityRestorerOf, hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
+import {
+  entityRestorerOf,
+  hostLoadOf,
+  leasesOf,
+  openApp,
+  readOperationsOf,
+  viewPollerOf,
+} from '../../../app/runtime/host/app.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
 import type { Holdfast } from '../../../client/types.js'
 import { expectOptions } from '../../../common/base/arguments.js'
@@ -108,6 +115,10 @@ export class SimHost implements SimulatedHost {
 
   sampleLoad(): ReturnType<typeof hostLoadOf> {
     return hostLoadOf(this.#app)
+  }
+
+  readOperations(): ReturnType<typeof readOperationsOf> {
+    return readOperationsOf(this.#app)
   }
 
   idempotencyKey(): string {
