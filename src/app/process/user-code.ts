@@ -50,7 +50,7 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
     this.#listen()
     this.#watchdog?.enter(entity, invocation)
     try {
-      return inHandlerScope(new EntityScope(this.#logger, entity, invocation?.handler), action)
+      return inHandlerScope(new EntityScope(this.#logger, entity, invocation), action)
     } finally {
       this.#watchdog?.leave()
     }
@@ -102,14 +102,16 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
  */
 class EntityScope implements HandlerScope {
   readonly timeoutMs = Number.POSITIVE_INFINITY
+  readonly logFields: HandlerScope['logFields']
   readonly #logger: Logger
   readonly #entity: EntityKey
   readonly #handler: string
 
-  constructor(logger: Logger, entity: EntityKey, handler = 'the code') {
+  constructor(logger: Logger, entity: EntityKey, invocation: Invocation | undefined) {
+    this.logFields = invocation?.logFields
     this.#logger = logger
     this.#entity = entity
-    this.#handler = handler
+    this.#handler = invocation?.handler ?? 'the code'
   }
 
   get description(): string {

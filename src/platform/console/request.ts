@@ -63,6 +63,10 @@ export class ConsoleRequest {
     return this.#parsed(name, 'a whole number', (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined))
   }
 
+  oneOf<const Choice extends string>(name: string, choices: readonly Choice[]): Choice | undefined {
+    return this.#parsed(name, `one of ${choices.join(', ')}`, (text) => choices.find((each) => each === text))
+  }
+
   /** Parses a `datetime-local` field as UTC, and returns milliseconds since the Unix epoch. */
   time(name: string): number | undefined {
     return this.#parsed(name, 'a time in UTC, as in 2027-01-31T12:00', (text) => Date.parse(`${text}Z`) || undefined)

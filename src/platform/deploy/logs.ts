@@ -23,6 +23,9 @@ import { isLogBatch } from './row-shapes.js'
  */
 export const APP_OUTPUT = 'app'
 
+/** From the least to the most severe. */
+export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
+
 export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
 /** A line takes up to four times its stored size in memory, so only a forged log exceeds this. */
 const READ_BYTES_MAX = 4 * LOG_RETENTION.bytes
@@ -41,7 +44,7 @@ export interface LogLine {
   /** `host-N`, or `check` for the process that loads a release before it is activated. */
   readonly host: string
   readonly release: number
-  /** `WORKFLOW/ID`, if a task wrote the line. */
+  /** `WORKFLOW/ID`, if a run has caused the line. */
   readonly run?: string
   readonly task?: string
   /** If `run` is a child, its topmost ancestor as `WORKFLOW/ID`. */
@@ -52,6 +55,10 @@ export interface LogQuery {
   readonly sinceMs?: number | undefined
   /** `WORKFLOW/ID`. Unless this run is a child itself, the lines of its descendants match too. */
   readonly run?: string | undefined
+  /** Selects the lines of this level and of the more severe ones. */
+  readonly level?: LogLevel | undefined
+  /** Selects the lines that contain this text, in any case. It is no pattern. */
+  readonly text?: string | undefined
   /** Selects only the last so many stored lines. */
   readonly limit?: number | undefined
 }
@@ -148,8 +155,13 @@ export async function* followLogs(db: Holdfast, app: string, query: LogQuery, si
   }
 }
 
-function matching(lines: readonly LogLine[], { sinceMs = 0, run }: LogQuery): LogLine[] {
+function matching(lines: readonly LogLine[], { sinceMs = 0, run, level = 'debug', text }: LogQuery): LogLine[] {
   // No runner writes a malformed batch, so it has no line of the app.
   if (!hasShape(lines, isLogBatch)) return []
-  return lines.filter((line) => line.time >= sinceMs && (run === undefined || line.run === run || line.root === run))
+  const levels = LOG_LEVELS.slice(LOG_LEVELS.indexOf(level))
+  const wanted = text?.toLowerCase()
+  return lines
+    .filter((line) => line.time >= sinceMs && levels.includes(line.level))
+    .filter((line) => run === undefined || line.run === run || line.root === run)
+    .filter((line) => wanted === undefined || line.text.toLowerCase().includes(wanted))
 }

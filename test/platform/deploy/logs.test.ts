@@ -4,6 +4,7 @@ import {
   appendLogs,
   followLogs,
   type LogLine,
+  type LogQuery,
   readLogs,
   sizeOfLine,
   trimLogs,
@@ -38,6 +39,25 @@ describe('stored logs', () => {
       const results = await Promise.all(queries.map(async (query) => timesOf(await readLogs(db, 'shop', query))))
       expect(results).toEqual([[1, 2, 3, 4, 5, 6], [3, 4, 5, 6], [1, 3, 5], [4, 5, 6], []])
     }),
+  )
+
+  it.each<[LogQuery, number[]]>([
+    [{ level: 'warn' }, [2, 3]],
+    [{ level: 'error' }, [3]],
+    [{ text: 'TIMEOUT' }, [1, 3]],
+    [{ text: '.*' }, [2]],
+    [{ level: 'warn', text: 'timeout' }, [3]],
+    [{ text: 'timeout', limit: 2 }, [1, 3]],
+  ])('are filtered by %o', (query, times) =>
+    onCluster(async (db) => {
+      await appendLogs(db, 'shop', 'a', [
+        { ...lineAt(1), text: 'Timeout is 5 s' },
+        { ...lineAt(2), level: 'warn', text: 'no match for .*' },
+        { ...lineAt(3), level: 'error', text: 'failed:\na timeout' },
+        lineAt(4),
+      ])
+      expect(timesOf(await readLogs(db, 'shop', query))).toEqual(times)
+    })(),
   )
 
   it(

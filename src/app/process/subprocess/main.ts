@@ -97,9 +97,9 @@ async function load(request: LoadRequest) {
   return { tasks, db, app: await createApp(db, { ...request.app, logger: log }) }
 }
 
-async function run({ task, args, fields, keys, traceparent }: RunTaskRequest): Promise<unknown> {
+async function run({ task, args, fields, keys, logFields, traceparent }: RunTaskRequest): Promise<unknown> {
   const { tasks, db } = loaded
-  const app = appForStep(loaded.app, keys, { signal: () => context.signal })
+  const app = appForStep(loaded.app, keys, { signal: () => context.signal, logFields: () => logFields })
   const { progress, write, close } = noticeSender()
   controller = new AbortController()
   const context: TaskContext = { ...fields, db, app, log, progress, write, signal: controller.signal }

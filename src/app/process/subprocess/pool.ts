@@ -48,7 +48,7 @@ export class SubprocessPool implements TaskIsolation {
     this.#release(subprocess, task.id)
   }
 
-  async run({ task, context, keys, args, traceparent, onStart }: IsolatedAttempt): Promise<unknown> {
+  async run({ task, context, keys, logFields, args, traceparent, onStart }: IsolatedAttempt): Promise<unknown> {
     const { signal, log, progress, write, db: _db, app: _app, ...fields } = context
     const reused = this.#takeIdle(task.id)
     const subprocess = reused ?? this.#spawn(task)
@@ -63,7 +63,9 @@ export class SubprocessPool implements TaskIsolation {
       if (reused === undefined) await this.#load(subprocess)
       signal.throwIfAborted()
       onStart(() => subprocess.kill('timed out'))
-      return decode((await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields, keys }))!)
+      return decode(
+        (await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields, keys, logFields }))!,
+      )
     } finally {
       stopForwarding()
       this.#release(subprocess, task.id)

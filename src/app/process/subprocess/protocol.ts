@@ -4,6 +4,7 @@ import { deserialize, serialize } from 'node:v8'
 import type { CredentialOptions } from '../../../client/credentials.js'
 import type { Duration } from '../../../common/base/duration.js'
 import type { LogLevel } from '../../../common/base/ports.js'
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../../model/workflow/api/task.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import type { TaskFailure } from '../../model/workflow/api/types.js'
@@ -41,6 +42,7 @@ export interface RunTaskRequest {
   readonly args: Uint8Array
   readonly traceparent: string | undefined
   readonly keys: StepKeys
+  readonly logFields: LogFields
   readonly fields: Omit<TaskContext, 'signal' | 'db' | 'app' | 'log' | 'progress' | 'write'>
 }
 

@@ -30,7 +30,8 @@ export async function callHandler<T>(
     // the culprit is unknown, and this is only logged.
     if (guard.exposure !== null) {
       const advice = 'look for a key such as __proto__ or constructor in its input, or in that of another handler'
-      logger.log('error', `${guard.exposure} was changed, and restored, while ${scope.description} ran; ${advice}`)
+      const message = `${guard.exposure} was changed, and restored, while ${scope.description} ran; ${advice}`
+      userCode.runHandler(scope, () => logger.log('error', message))
     }
   }
 }

@@ -3,6 +3,7 @@
  * memory limit, and cannot crash the host.
  */
 
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import type { TaskDefinition } from '../../model/workflow/api/task.js'
 import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
@@ -16,6 +17,8 @@ export interface IsolatedAttempt {
   readonly context: TaskContext
   /** The idempotency keys of the workflow step that the attempt belongs to. */
   readonly keys: StepKeys
+  /** Labels the lines of the commands that the handler calls. */
+  readonly logFields: LogFields
   readonly args: Uint8Array
   readonly traceparent: string | undefined
   /** Called when a process is ready for the attempt, unless the signal was aborted first. */

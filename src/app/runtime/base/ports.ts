@@ -4,6 +4,7 @@ import type { ClientCore } from '../../../client/core.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { Principal } from '../../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../../common/base/ports.js'
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/views/view.js'
@@ -47,8 +48,8 @@ export interface HandlerScope {
   /** Names the handler and its input in logs. */
   readonly description: string
   readonly timeoutMs: number
-  /** Labels the console output of a task in a deployed app. */
-  readonly logFields?: LogFields
+  /** Labels what is logged or printed in this scope, in a deployed app. */
+  readonly logFields?: LogFields | undefined
   /** For a task, what the watchdog needs to record a failed attempt. */
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
   /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
@@ -78,6 +79,8 @@ export interface Invocation {
   readonly isScheduled?: true
   /** Set if the code will be interrupted before it blocks its host. */
   readonly timeLimit?: TimeLimit | undefined
+  /** Labels what the handler prints, if it runs for a workflow run. */
+  readonly logFields?: LogFields | undefined
 }
 
 /**
@@ -146,13 +149,4 @@ export interface AppPorts {
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
   readonly limits: AppLimits
-}
-
-/** Says where a line of a deployed app's log comes from. */
-export interface LogFields {
-  /** `WORKFLOW/ID` */
-  readonly run: string
-  readonly task: string
-  /** For a child run, its topmost ancestor. Users know that run's id, but not the generated id of a child. */
-  readonly root?: string
 }

@@ -8,6 +8,7 @@ import {
 import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { EntityWatchOptions, HandleOptions } from '../../model/app-types.js'
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import type { Visitor, VisitorWait } from '../../model/entity/calls/visitor.js'
 import { expectCaller, expectId, isReservedName } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
@@ -38,11 +39,13 @@ export interface HandleSettings extends Pick<EncodedArguments, 'checkedArgs'> {
   readonly stepKeys?: StepKeys | undefined
   /** Set if a visitor waits for the run of that step. */
   readonly awaitedBy?: VisitorWait | undefined
+  /** Names that run and step. */
+  readonly logFields?: LogFields | undefined
 }
 
-/** Only `appForStep` sets `stepKeys` and `awaitedBy`, and only the HTTP service sets the others. */
+/** Only `appForStep` sets `stepKeys`, `awaitedBy` and `logFields`, and only the HTTP service sets the others. */
 export type AnyHandleOptions = HandleOptions &
-  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys' | 'awaitedBy'>
+  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys' | 'awaitedBy' | 'logFields'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -91,6 +94,7 @@ export class UntypedEntityHandle {
       idempotencyKey: 'a string or undefined',
       stepKeys: 'an object or undefined',
       awaitedBy: 'an object or undefined',
+      logFields: 'an object or undefined',
       visitor: 'an array or undefined',
       gatewayUser: 'a string or undefined',
       checkedArgs: 'a string or undefined',
@@ -113,6 +117,7 @@ export class UntypedEntityHandle {
       checkedArgs: options.checkedArgs ?? before.checkedArgs,
       stepKeys: options.stepKeys ?? before.stepKeys,
       awaitedBy: options.awaitedBy ?? before.awaitedBy,
+      logFields: options.logFields ?? before.logFields,
     })
   }
 
@@ -155,7 +160,8 @@ export class UntypedEntityHandle {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, awaitedBy, checkedArgs } = this.#settings
+      const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, awaitedBy, logFields, checkedArgs } =
+        this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -177,6 +183,7 @@ export class UntypedEntityHandle {
         ...(visitor && { visitor }),
         ...(stepKeys && { isFromStep: true }),
         ...(awaitedBy && { awaitedBy }),
+        ...(logFields && { logFields }),
         ...(gatewayUser !== undefined && { user: gatewayUser }),
       }
       // A call that times out is cancelled, so that it cannot run later. But a call with a key must stay possible,

@@ -13,6 +13,7 @@
  * store: before revealing it, wait for `confirmOwnership` and for `commits.afterCommit`.
  */
 
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import type { ShardKey } from '../../model/entity/rows.js'
 import type { BackgroundSource } from '../base/host-scheduler.js'
@@ -61,6 +62,8 @@ export interface ShardServices {
   readonly host: HostServices
   /** The user's code and options for the shard's entity type. */
   readonly definition: EntityDefinition
+  /** Returns the labels for the lines that are logged about an entity, or undefined if it is no run. */
+  logFieldsOf(id: string): LogFields | undefined
   /** The app, the entity type and the shard number. */
   readonly key: ShardKey
   /** Makes writes fail once another host has claimed the shard. It also holds the totals in the shard's record. */

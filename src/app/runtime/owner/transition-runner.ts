@@ -7,7 +7,7 @@ import { entityName, type Suspension } from '../../model/entity/rows.js'
 import type { Operation, OperationOutcome } from '../base/operations.js'
 import type { Invocation } from '../base/ports.js'
 import type { ActiveEntity } from './active-entity.js'
-import { logHandlerError } from './log-messages.js'
+import { loggerFor, logHandlerError } from './log-messages.js'
 
 /** The backoff before retrying a failed timer handler, tick or driver transition. */
 export const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
@@ -93,7 +93,8 @@ export class TransitionRunner {
 
   #onFailure(machine: EntityMachine, error: HoldfastError, onUserFailure: TransitionAttempt['onFailure']): void {
     const { shard, key } = this.#entity
-    const { logger, random } = shard.host.ports
+    const { random } = shard.host.ports
+    const logger = loggerFor(shard, key.id)
     logHandlerError(logger, error)
     if (machine.definition.isUserCode) return onUserFailure?.(error)
 

@@ -13,6 +13,7 @@ import {
   type SentMessage,
 } from '../../model/workflow/state/parsing.js'
 import { callHandler, logUnhandledRejection } from '../base/call-handler.js'
+import { logFieldsOf } from '../base/log-fields.js'
 import type { StartToBuild } from '../base/new-runs.js'
 import type { AppPorts } from '../base/ports.js'
 import { buildFromLargeInput, isStoreFailure } from '../storage/values/large-input.js'
@@ -20,13 +21,13 @@ import type { RunValues } from '../storage/values/run-values.js'
 
 export function parseForOwner(
   ports: AppPorts,
-  { type, task, schemas }: { type: string; task: string; schemas: RunSchemas },
+  { type, id, task, schemas }: { type: string; id: string; task: string; schemas: RunSchemas },
   messages: readonly SentMessage[],
 ): Promise<ParseOutcome[]> {
   const outcomes = messages.map((message) => {
     // The copy shows at once if the parsed value cannot be sent.
     const parse = () => decode<ParseOutcome>(encode({ reply: parseMessage(type, schemas, message) }))
-    return callSchema(ports, task, parse).catch(parseOutcomeOf)
+    return callSchema(ports, { type, id, task }, parse).catch(parseOutcomeOf)
   })
   return Promise.all(outcomes)
 }
@@ -38,7 +39,7 @@ export async function buildForOwner(
   { input, child, messages }: StartToBuild,
 ): Promise<BuiltByWorker> {
   const build = (value: unknown) =>
-    callSchema(ports, task, () => {
+    callSchema(ports, { type, id, task }, () => {
       const { graph, hashInput } = buildWith(code, value)
       return { graph, inputHash: hashInput() }
     })
@@ -54,12 +55,12 @@ export async function buildForOwner(
     if (isStoreFailure(error)) throw error
     outcome = parseOutcomeOf(error)
   }
-  const parsed = await parseForOwner(ports, { type, task, schemas: code.runSchemas }, messages)
+  const parsed = await parseForOwner(ports, { type, id, task, schemas: code.runSchemas }, messages)
   return { outcome, messages: messages.map((sent, at) => ({ sent, outcome: parsed[at]! })) }
 }
 
-function callSchema<T>(ports: AppPorts, task: string, action: () => T): Promise<T> {
-  const description = `a schema of ${task}`
+function callSchema<T>(ports: AppPorts, job: { type: string; id: string; task: string }, action: () => T): Promise<T> {
+  const description = `a schema of ${job.task}`
   const onUnhandledRejection = (error: unknown) => logUnhandledRejection(ports.logger, description, error)
-  return callHandler(ports, { description, timeoutMs: 0, onUnhandledRejection }, action)
+  return callHandler(ports, { description, timeoutMs: 0, logFields: logFieldsOf(job), onUnhandledRejection }, action)
 }

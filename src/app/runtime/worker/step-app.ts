@@ -1,18 +1,20 @@
 import type { App } from '../../model/app-types.js'
+import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import type { VisitorWait } from '../../model/entity/calls/visitor.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 
 interface InternalHandle {
-  withOptions(options: { stepKeys: StepKeys; awaitedBy: VisitorWait | undefined }): unknown
+  withOptions(options: { stepKeys: StepKeys; awaitedBy: VisitorWait | undefined; logFields: LogFields }): unknown
 }
 
 interface InternalApp {
   runsForStep(signal: () => AbortSignal): Pick<App, 'start' | 'invoke' | 'getRun'>
 }
 
-/** Both are asked only when they are needed. */
+/** These are asked only when they are needed. */
 interface Step {
   signal(): AbortSignal
+  logFields(): LogFields
   /** Returns the wait of a visitor for the step's run, if there is one. */
   awaitedBy?(): VisitorWait | undefined
 }
@@ -27,7 +29,8 @@ interface Step {
  */
 export function appForStep(app: App, stepKeys: StepKeys, step: Step): App {
   const handleOf = app.entity.bind(app) as unknown as (...args: unknown[]) => InternalHandle
-  const entity = (...args: unknown[]) => handleOf(...args).withOptions({ stepKeys, awaitedBy: step.awaitedBy?.() })
+  const entity = (...args: unknown[]) =>
+    handleOf(...args).withOptions({ stepKeys, awaitedBy: step.awaitedBy?.(), logFields: step.logFields() })
   return new Proxy(app, {
     get(_, name) {
       if (name === 'entity') return entity

@@ -5,7 +5,7 @@ import { keys } from '../../../app/model/entity/rows.js'
 import { readSchedules } from '../../../app/runtime/storage/inspect/schedules.js'
 import { deployKeys } from '../../../common/base/app-keys.js'
 import type { AppHealth } from '../../deploy/health.js'
-import { type LogLine, readLogs } from '../../deploy/logs.js'
+import { LOG_LEVELS, type LogLine, readLogs } from '../../deploy/logs.js'
 import { listReleases } from '../../deploy/releases.js'
 import { isRunning, reservedMb } from '../../deploy/rows.js'
 import { hasDeployment } from '../../deploy/spec.js'
@@ -107,16 +107,23 @@ function statusOf({ state, problems }: AppHealth): string {
 
 export async function logsPage(request: ConsoleRequest): Promise<Page> {
   const [app, run] = [request.text('app'), request.optional('run')]
-  const logs = await readLogs(request.db, app, { run, sinceMs: request.time('since'), limit: LOG_LINES.page })
+  const filter = { run, level: request.oneOf('level', LOG_LEVELS), text: request.optional('text') }
+  const logs = await readLogs(request.db, app, { ...filter, sinceMs: request.time('since'), limit: LOG_LINES.page })
+  const levels = LOG_LEVELS.slice(1).map(
+    (level) =>
+      html`<option value="${level}"${level === filter.level && ' selected'}>${level}${level !== 'error' && ' and above'}</option>`,
+  )
   const fields = [
+    html`<label>Level <select name="level"><option value="">any</option>${levels}</select></label>`,
+    field('Text', 'text', filter.text, 'search'),
     field('Run (workflow/ID)', 'run', run),
     field('From (UTC)', 'since', request.optional('since'), 'datetime-local'),
   ]
   return {
     title: `Logs of ${app}`,
     trail: [link('/apps', {}, 'Apps'), link(PATHS.app, { app }, app)],
-    // Finding the lines of one run can take a scan of the whole log.
-    isStatic: run !== undefined,
+    // Finding the lines that match a filter can take a scan of the whole log.
+    isStatic: Object.values(filter).some((each) => each !== undefined),
     body: [
       search(PATHS.logs, { app }, fields, 'Search'),
       logsTable(app, logs),

@@ -3,7 +3,7 @@ import { maskSecrets } from '../../../app/model/entity/calls/masking.js'
 import { coalesced } from '../../../app/runtime/base/timing.js'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { TokenBucket } from '../../../common/base/token-bucket.js'
-import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
+import { LOG_LEVELS, type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
 import { linesOf, partsOfSecret, strongTextsOf } from './secret-parts.js'
 
@@ -19,7 +19,6 @@ const PENDING_BYTES_MAX = 512 * 1024
 const RAW_LENGTH_MAX = 16 * TEXT_LENGTH_MAX
 /** Limits each field of a printed line, other than its text. */
 const FIELD_LENGTH_MAX = 1_024
-const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error'] satisfies LogLevel[]
 
 type StreamName = 'stdout' | 'stderr'
 
@@ -177,9 +176,9 @@ function spellingsOf(text: string): string[] {
 function parseRecord(json: string): OutputRecord | null {
   try {
     const { level, text, run, task, root } = JSON.parse(json)
-    if (!LEVELS.includes(level) || typeof text !== 'string') return null
-    if (typeof run !== 'string' || typeof task !== 'string') return { level, text }
-    return { level, text, run, task, ...(typeof root === 'string' && { root }) }
+    if (!LOG_LEVELS.includes(level) || typeof text !== 'string') return null
+    if (typeof run !== 'string') return { level, text }
+    return { level, text, run, ...(typeof task === 'string' && { task }), ...(typeof root === 'string' && { root }) }
   } catch {
     return null
   }

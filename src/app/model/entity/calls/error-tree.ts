@@ -44,6 +44,16 @@ export function propertyOf(error: unknown, name: string): unknown {
   }
 }
 
+/** Returns the lines of a thrown value's stack trace that are frames. Lines of its message that look so are left out. */
+export function stackFramesOf(error: unknown): string[] {
+  const stack = propertyOf(error, 'stack')
+  if (typeof stack !== 'string') return []
+  const message = propertyOf(error, 'message')
+  // Only a message of several lines can contain a frame. It is not in the stack if it has been replaced.
+  const withoutMessage = typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack
+  return withoutMessage.split('\n').filter((line) => line.startsWith('    at '))
+}
+
 /** Formats the descriptions of an error's members, to follow its message. */
 export function memberList(members: readonly string[], omitted = 0): string {
   const parts = omitted > 0 ? [...members, `${omitted} more`] : members

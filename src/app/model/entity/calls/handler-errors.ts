@@ -1,4 +1,5 @@
 /** Turns what a handler has thrown into the outcome or the error that its caller sees. */
+
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
@@ -9,9 +10,12 @@ import type { AppLimits } from '../limits.js'
 import { type EntityKey, entityName } from '../rows.js'
 import { SchemaMismatchError } from '../values/checked-hash.js'
 import { decode, encodeChecked } from '../values/values.js'
+import { stackFramesOf } from './error-tree.js'
+import { maskSecrets } from './masking.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 
 const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
+const STACK_LENGTH_MAX = 2_000
 
 /** The entity on which a command or view runs. */
 export interface CalledEntity {
@@ -27,6 +31,8 @@ interface CalledHandler {
   readonly name: string
   /** Identifies the run of a command, for the check for shared objects. */
   readonly scope?: SharingScope
+  /** Whether a failed outcome has the stack frames of the error. They are for operators, and must not reach a visitor. */
+  readonly keepsStack?: boolean
 }
 
 interface ErrorOutcome {
@@ -38,7 +44,7 @@ interface ErrorOutcome {
 /** Returns the outcome of a command or view that has thrown. A rejection that cannot be stored becomes a failure. */
 export function outcomeOfError(entity: CalledEntity, handler: CalledHandler, error: unknown): ErrorOutcome {
   const { definition, key, limits } = entity
-  const { kind, name, scope } = handler
+  const { kind, name, scope, keepsStack } = handler
   if (error instanceof RejectedError) {
     try {
       safeguardsOf(definition).expectUnshared('the rejection', error.details, scope)
@@ -55,7 +61,19 @@ export function outcomeOfError(entity: CalledEntity, handler: CalledHandler, err
   const failure = isCallerAtFault
     ? (error as HoldfastError)
     : handlerError(key, `the ${kind} ${formatArgument(name)}`, error)
-  return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }
+  const outcome = { failed: failure.code, message: failure.message.toWellFormed() }
+  const stack = keepsStack && !isCallerAtFault ? storedFramesOf(rootCauseOf(failure)) : undefined
+  return { outcome: stack === undefined ? outcome : { ...outcome, stack }, failure }
+}
+
+/** Returns the error without the library's wrappers around it. Its stack trace leads to the user's code. */
+export function rootCauseOf(error: unknown): unknown {
+  return error instanceof HoldfastError && error.cause !== undefined ? rootCauseOf(error.cause) : error
+}
+
+function storedFramesOf(error: unknown): string | undefined {
+  const frames = stackFramesOf(error)
+  return frames.length === 0 ? undefined : maskSecrets(frames.join('\n')).slice(0, STACK_LENGTH_MAX).toWellFormed()
 }
 
 /** Reports that the handler which `what` names has thrown. `hint` is added unless the error is one of our own. */

@@ -48,11 +48,14 @@ export class MissingEntityError extends RejectedError {
 }
 brandClass(MissingEntityError, 'MissingEntityError')
 
-/** The result of a command or view: a reply, a rejection, or a failure. `isMissing` marks a `MissingEntityError`. */
+/**
+ * The result of a command or view: a reply, a rejection, or a failure. `isMissing` marks a `MissingEntityError`. Only the
+ * command step of a run gets a `stack`, with the frames of the error that the entity's code has thrown.
+ */
 export type Outcome =
   | { readonly reply?: unknown }
   | { readonly rejected: string; readonly details?: unknown; readonly isMissing?: true }
-  | { readonly failed: ErrorCode; readonly message: string; readonly isThrottled?: true }
+  | { readonly failed: ErrorCode; readonly message: string; readonly isThrottled?: true; readonly stack?: string }
 
 const MESSAGE_LENGTH_MAX = 1_000
 /** Room for the brackets around an error's members and cause, and for the number of omitted members. */

@@ -271,8 +271,10 @@ function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null 
     unwrapOutcome(outcome)
     return null
   } catch (error) {
+    // The stack of this error would lead here, whereas that of the outcome leads to the receiver's code.
     const { stack: _stack, ...failure } = { code: '', ...describeFailure(error) }
-    return { ...definiteFailure(failure), failure }
+    const stack = 'failed' in outcome ? outcome.stack : undefined
+    return { ...definiteFailure(failure), failure: { ...failure, ...(stack !== undefined && { stack }) } }
   }
 }
 

@@ -2,6 +2,7 @@ import { entityName } from '../../../model/entity/rows.js'
 import type { RunState } from '../../../model/workflow/state/run.js'
 import { describeCause, stuckReportOf } from '../../../model/workflow/steps/stuck.js'
 import type { Activation } from '../../owner/activation.js'
+import { loggerFor } from '../../owner/log-messages.js'
 
 /** The runs in memory that were stuck after their last change. */
 const stuckRuns = new WeakSet<Activation>()
@@ -23,5 +24,5 @@ export function logIfNewlyStuck(
   const cause = stuckReportOf(name, run)?.cause
   if (cause === undefined || `${cause.workflow}/${cause.id}` !== name) return
   const advice = `see how to repair it with holdfast workflow describe ${name}`
-  activation.shard.host.ports.logger.log('warn', `${describeCause(cause)}; ${advice}`)
+  loggerFor(activation.shard, activation.key.id).log('warn', `${describeCause(cause)}; ${advice}`)
 }

@@ -11,6 +11,7 @@ import { awaitsResolution } from '../../../model/workflow/state/status.js'
 import type { SizedValue } from '../../../model/workflow/state/step.js'
 import { indexOf } from '../../../model/workflow/state/step-index.js'
 import type { Activation } from '../../owner/activation.js'
+import { loggerFor } from '../../owner/log-messages.js'
 import type { Shard } from '../../owner/shard.js'
 import { toRunValue } from '../../storage/values/run-values.js'
 import type { ValueStorage } from '../../storage/values/storage.js'
@@ -55,11 +56,11 @@ export class TransactionResolver {
 
   async #resolveAndContinue(attempt: Attempt): Promise<void> {
     const shard = this.#shard
-    const { clock, logger } = shard.host.ports
+    const { clock } = shard.host.ports
     try {
       await this.#resolve(attempt)
     } catch (error) {
-      logger.log(
+      loggerFor(shard, attempt.run.id).log(
         'warn',
         `the outcome of a transaction of ${entityName(attempt.run)} is not known yet: ${messageOf(error)}`,
       )

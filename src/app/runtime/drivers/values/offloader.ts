@@ -7,6 +7,7 @@ import { encodeRunValue, scopeOf } from '../../../model/workflow/rows/large-valu
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
 import type { StepState } from '../../../model/workflow/state/step.js'
 import type { Activation } from '../../owner/activation.js'
+import { loggerFor } from '../../owner/log-messages.js'
 import type { Shard } from '../../owner/shard.js'
 import { pendingValue, type ValueStorage } from '../../storage/values/storage.js'
 
@@ -54,7 +55,7 @@ export class Offloader {
     await new Promise<void>((resolve) => shard.commits.afterCommit(resolve))
     const failure = await this.#storage.store(pending).then(() => null, messageOf)
     if (failure !== null) {
-      shard.host.ports.logger.log('warn', `a value of ${entityName(key)} could not be stored yet: ${failure}`)
+      loggerFor(shard, key.id).log('warn', `a value of ${entityName(key)} could not be stored yet: ${failure}`)
       await this.#pause()
     }
     const activation = await shard.load(key.id)
