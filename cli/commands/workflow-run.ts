@@ -19,12 +19,14 @@ import {
   changesOf,
   describeAttempt,
   dueText,
+  durationText,
   jsonOf,
   missingHostWarning,
   stepKindOf,
   timeOf,
 } from '../../src/platform/console/commit-text.js'
 import { toSvg } from '../../src/platform/console/drawing.js'
+import { stepTimesOf } from '../../src/platform/console/step-times.js'
 import {
   type AppCommandOptions,
   appOption,
@@ -325,7 +327,9 @@ function formatRun({
   labels,
 }: RunDescription): string {
   const steps = round === undefined ? allSteps : recentSteps(allSteps)
+  const untilMs = isFinished(status) ? updatedAt : Date.now()
   const rows = steps.map((step) => {
+    const times = stepTimesOf(step, untilMs)
     const details = [
       step.question && `question ${jsonOf(step.question)}`,
       step.isUpdate && 'takes updates',
@@ -343,6 +347,8 @@ function formatRun({
       step.children?.stuck ? 'child stuck' : step.status,
       ...(round === undefined ? [step.execution] : []),
       step.failures,
+      times === undefined ? '' : timeOf(times.startedAt),
+      times === undefined ? '' : durationText(times.durationMs),
       oneLine(details.filter(Boolean).join('; ')),
     ]
   })
@@ -361,7 +367,16 @@ function formatRun({
     values.push(`the function cannot go on: ${own.error}`)
   if (round !== undefined && steps.length < allSteps.length - 1)
     values.push('earlier steps are left out: see holdfast workflow history')
-  const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RESTART'] : []), 'FAILURES', 'VALUE OR ERROR']
+  const headings = [
+    'STEP',
+    'TYPE',
+    'STATUS',
+    ...(round === undefined ? ['RESTART'] : []),
+    'FAILURES',
+    'STARTED',
+    'DURATION',
+    'VALUE OR ERROR',
+  ]
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   const traces = [...allSteps.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
     failure

@@ -1,4 +1,5 @@
 // Runs each command that follows a $ prompt in the worked pages, and compares its output with the page.
+
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
@@ -6,6 +7,7 @@ import { CliProcess } from '../cli/cli-process.js'
 import { readText } from '../conventions/pages.js'
 import { root } from '../conventions/project.js'
 import { ProjectFolder } from '../support/project-folder.js'
+import { withoutStepTimes } from '../support/step-times.js'
 
 let project: ProjectFolder
 let endpoint: string
@@ -32,12 +34,12 @@ async function outputOf(command: string): Promise<string> {
   }
   const cli = new CliProcess([...args, '--timeout', '1m'], options)
   await cli.ended
-  return cli.err + cli.out
+  return withoutStepTimes(cli.err + cli.out)
 }
 
 /** An ellipsis stands for any text. */
 function patternOf(shown: string): RegExp {
-  const literal = shown.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const literal = withoutStepTimes(shown).replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')
   return new RegExp(`^${literal.replaceAll('…', '.*')}$`, 's')
 }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
+import { withoutStepTimes } from '../support/step-times.js'
 import { type Project, readPage } from './projects.js'
 
 /** Follows the tutorials in a project that has both packages. */
@@ -72,7 +73,9 @@ export function usageSuite(project: Project): void {
         const print = async () => (await run(`cd shop; ${command!.replace('127.0.0.1:7800', address!)}`)).trim()
         // The order starts asynchronously, so wait until it has reached the state that the page shows.
         if (command!.includes('describe'))
-          await expect.poll(print, { timeout: 120_000 }).toContain(output!.replace('…', '').trim())
+          await expect
+            .poll(() => print().then(withoutStepTimes), { timeout: 120_000 })
+            .toContain(withoutStepTimes(output!.replace('…', '').trim()))
         else expect(await print(), command).toBe(output!.trim())
       }
     })

@@ -88,6 +88,17 @@ export function timeOf(ms: number): string {
   return new Date(ms).toISOString()
 }
 
+/** Formats a measured duration with the precision that a reader needs, as in `40 ms` or `2 min 5 s`. */
+export function durationText(exactMs: number): string {
+  const ms = Math.max(0, Math.round(exactMs))
+  const whole = (unitMs: number) => Math.floor(ms / unitMs)
+  if (ms < 1_000) return `${ms} ms`
+  if (ms < 60_000) return `${whole(100) / 10} s`
+  if (ms < 3_600_000) return `${whole(60_000)} min ${whole(1_000) % 60} s`
+  if (ms < 86_400_000) return `${whole(3_600_000)} h ${whole(60_000) % 60} min`
+  return `${whole(86_400_000)} d ${whole(3_600_000) % 24} h`
+}
+
 export function describeRetentionHold(ms: number | null): string {
   return ms === null ? 'forever' : formatDuration(ms)
 }

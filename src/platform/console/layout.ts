@@ -4,6 +4,7 @@ import { describeLargeValue, isLargeValue } from '../../app/model/workflow/rows/
 import { ROW_DEPTH_MAX } from '../../app/runtime/base/row-shapes.js'
 import { valueToJson } from '../../client/data/value-json.js'
 import { isWithinDepth } from '../../common/base/checks.js'
+import { durationText } from './commit-text.js'
 import { type Content, type Html, html, raw } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
@@ -204,16 +205,7 @@ export function withoutChildIds(text: string): string {
 }
 
 export function duration(ms: number): Html {
-  return html`<span class="nowrap">${durationText(Math.max(0, Math.round(ms)))}</span>`
-}
-
-function durationText(ms: number): string {
-  const whole = (unitMs: number) => Math.floor(ms / unitMs)
-  if (ms < 1_000) return `${ms} ms`
-  if (ms < 60_000) return `${whole(100) / 10} s`
-  if (ms < 3_600_000) return `${whole(60_000)} min ${whole(1_000) % 60} s`
-  if (ms < 86_400_000) return `${whole(3_600_000)} h ${whole(60_000) % 60} min`
-  return `${whole(86_400_000)} d ${whole(3_600_000) % 24} h`
+  return html`<span class="nowrap">${durationText(ms)}</span>`
 }
 
 export function size(bytes: number): string {

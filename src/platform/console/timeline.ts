@@ -3,10 +3,10 @@ import { isFinished } from '../../app/model/workflow/state/run.js'
 import { describeAttempt } from './commit-text.js'
 import { type Html, html } from './html.js'
 import { badge, duration, toneOf } from './layout.js'
+import { OPEN_STATUSES } from './step-times.js'
 
 const TICKS = [0, 0.25, 0.5, 0.75, 1]
 const ATTEMPTS_SHOWN = 50
-const OPEN_STATUSES: readonly StepDescription['status'][] = ['pending', 'waiting', 'running', 'retrying', 'stuck']
 
 interface Period {
   readonly from: number

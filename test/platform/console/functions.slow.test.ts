@@ -76,7 +76,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
   const visit = (type: string, id: string) => page.goto(`${running.url}/workflows/shop/${type}/run?id=${id}`)
   const text = (selector = 'main') => page.locator(selector).innerText()
   const live = (selector?: string) => expect.poll(() => text(selector), { ...LONG_WAIT, interval: 200 })
-  const click = (role: 'link' | 'button', name: string) =>
+  const click = (role: 'link' | 'button', name: string | RegExp) =>
     Promise.all([page.waitForEvent('load'), page.getByRole(role, { name }).first().click()])
   const screenshot = async (name: string) => {
     if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true })
@@ -88,7 +88,9 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     await live().toContain('Your order <b>was charged</b> twice.')
     finishAnswer()
     await live('#section-output').toContain('twice. I can refund 12.50.')
-    expect(await text('#section-steps')).toMatch(/fetch manual\s+inline step\s+completed\s+.*2\b.*(MiB|bytes)/)
+    expect(await text('#section-steps')).toMatch(
+      /fetch manual\s+inline step\s+completed\s+\S+ \S+Z\s+[\d.]+ m?s\s+.*2\b.*(MiB|bytes)/,
+    )
   })
 
   it('says what the function waits for, without internal names', async () => {
@@ -154,10 +156,17 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     await app.invoke(batch, 1_200, { id: 'big' })
     await visit('batch', 'big')
     expect(await text('#pager')).toContain('Steps 1,101 to 1,200 of 1,200')
-    await click('link', 'First')
+    await click('link', /^First$/)
     expect(await text('#section-steps')).toMatch(/Steps 1 to 100 of 1,200.*item 1\s.*item 100\s/s)
     await click('link', 'Later')
     expect(await text('#section-steps')).toMatch(/Steps 101 to 200 .*item 101\s.*item 200\s/s)
+  })
+
+  it('shows the newest steps first, and keeps that order on other pages', async () => {
+    await click('link', 'Show newest first')
+    expect(await text('#section-steps')).toMatch(/Steps 101 to 200 .*item 200\s.*item 101\s/s)
+    await click('link', 'Later')
+    expect(await text('#section-steps')).toMatch(/Steps 201 to 300 .*item 300\s.*item 201\s/s)
   })
 
   it('shows a divergence with its difference and its repairs', async () => {

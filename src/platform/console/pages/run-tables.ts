@@ -4,15 +4,27 @@ import type { ChildRuns, HistoryEvent, StepDescription, TaskFailure } from '../.
 import { failureLines } from '../../../app/model/workflow/errors/failure.js'
 import { changesOf, describeAttempt, dueText, stepKindOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
-import { badge, count, dim, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'
+import { badge, count, dim, duration, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'
+import { stepTimesOf } from '../step-times.js'
 
 const CHILDREN_SHOWN = 10
 
-export function stepsTable(app: string, steps: readonly StepDescription[], history: readonly HistoryEvent[]): Html {
+/** `untilMs` is the present time, or the end of the run. */
+export function stepsTable(
+  app: string,
+  steps: readonly StepDescription[],
+  history: readonly HistoryEvent[],
+  untilMs: number,
+): Html {
+  const timeCells = (step: StepDescription) => {
+    const times = stepTimesOf(step, untilMs)
+    return times === undefined ? [null, null] : [time(times.startedAt), duration(times.durationMs)]
+  }
   const rows = steps.map((step) => [
     lines([step.name, step.compensates && dim(`undoes ${step.compensates}`)]),
     targetOf(app, step),
     badge(step.children?.stuck ? 'childStuck' : step.status),
+    ...timeCells(step),
     lines([
       value(step.value),
       step.progress && ['Progress: ', value(step.progress.value)],
@@ -29,7 +41,7 @@ export function stepsTable(app: string, steps: readonly StepDescription[], histo
         ),
     ]),
   ])
-  return table(['Name', 'Type', 'Status', 'Details'], rows)
+  return table(['Name', 'Type', 'Status', 'Started', 'Duration', 'Details'], rows)
 }
 
 export function historyTable(app: string, steps: readonly StepDescription[], events: readonly HistoryEvent[]): Html {

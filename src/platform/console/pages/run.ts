@@ -44,6 +44,7 @@ import {
   withoutChildIds,
 } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
+import { latestFirst } from '../step-times.js'
 import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
 import {
@@ -102,6 +103,8 @@ const repairs: Readonly<Record<string, Repair>> = {
 interface ShownRun {
   readonly key: EntityKey
   readonly params: Params
+  /** The parameters that select the steps and their order. */
+  readonly stepParams: { readonly steps: number | undefined; readonly order: 'newest' | undefined }
   readonly description: RunDescription
   readonly history: readonly HistoryEvent[]
   /** The page shows the events before this position in `history`. */
@@ -144,6 +147,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const shown: ShownRun = {
     key,
     params: { app, type, id: key.id },
+    stepParams: { steps: request.number('steps'), order: request.oneOf('order', ['newest']) },
     description,
     history,
     historyEnd: request.number('to') ?? history.length,
@@ -158,8 +162,9 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
 
 /** Draws no graph, because that of a function is one long chain, which says no more than the list of its steps. */
 function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
-  const { key, params, description, history } = shown
+  const { params, stepParams, description, history } = shown
   const { steps } = stepPage
+  const isNewestFirst = stepParams.order === 'newest'
   const buttons = stepButtonsOf(shown)
   if (!isFinished(description.status) && !description.endingAs) buttons.push(anySignalForm(params))
   const isExcerpt = stepPage.from > 0 || stepPage.to < stepPage.total || description.round! > 0
@@ -170,7 +175,7 @@ function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
     discardedSignalsSection(description),
     shown.output,
     payloadSections(description),
-    section('Steps', [stepPager(params, stepPage), stepsTable(key.shard.app, steps, history)]),
+    stepsSection(shown, isNewestFirst ? steps.toReversed() : steps, stepPager({ ...params, ...stepParams }, stepPage)),
     steps.length > 0 && section('Timeline', timeline({ ...description, steps }, history, { isExcerpt })),
   ]
   return pageOf(shown, {
@@ -183,7 +188,7 @@ function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
 }
 
 async function graphRunPage(shown: ShownRun): Promise<Page> {
-  const { key, description, history } = shown
+  const { stepParams, description, history } = shown
   const { steps } = description
   const actions = actionsSection(stepButtonsOf(shown))
   const isStuck = description.status === 'stuck'
@@ -196,9 +201,18 @@ async function graphRunPage(shown: ShownRun): Promise<Page> {
     shown.output,
     payloadSections(description),
     !isStuck && actions,
-    section('Steps', stepsTable(key.shard.app, steps, history)),
+    stepsSection(shown, stepParams.order === 'newest' ? latestFirst(steps) : steps, null),
   ]
   return pageOf(shown, { steps, sections, historyRows: HISTORY_ROWS })
+}
+
+function stepsSection(shown: ShownRun, steps: readonly StepDescription[], pager: Content): Html {
+  const { key, params, stepParams, description, history } = shown
+  const isNewestFirst = stepParams.order === 'newest'
+  const otherOrder = urlOf(PATHS.run, { ...params, ...stepParams, order: isNewestFirst ? undefined : 'newest' })
+  const orderLink = html`<p id="order"><a href="${otherOrder}#section-steps">Show ${isNewestFirst ? 'oldest' : 'newest'} first</a></p>`
+  const untilMs = description.startedAt + runDurationMs(description)
+  return section('Steps', [steps.length > 1 && orderLink, pager, stepsTable(key.shard.app, steps, history, untilMs)])
 }
 
 function pageOf(shown: ShownRun, parts: RunPageParts): Page {

@@ -110,7 +110,7 @@ describe('in the CLI', () => {
     await pay('long', -1, 60)
     const { out, err } = await holdfast('workflow signal order/long note "hi"')
     expect(out).toContain('unread signal: note "hi"\nearlier steps are left out')
-    expect(out).toMatch(/charge +inline step +stuck +1 +.*declined/)
+    expect(out).toMatch(/charge +inline step +stuck +1 +\d{4}-\S+Z +\d.*s +.*declined/)
     expect(out).not.toMatch(/price#2 |^function|\(\)@|RESTART/m)
     expect(err).toContain('Repair it with retry, complete or restart')
   })
