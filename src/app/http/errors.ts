@@ -11,7 +11,7 @@ import { maskDetails, maskSecrets } from '../model/entity/calls/masking.js'
 import { messageOf, RejectedError } from '../model/entity/calls/outcome.js'
 import { ThrottledError } from '../model/entity/calls/visitor.js'
 import { RunOutcomeError } from '../model/workflow/errors/run-outcome-error.js'
-import type { OperationOutcome } from '../runtime/base/operations.js'
+import type { FailureCause, OperationOutcome } from '../runtime/base/operations.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -126,6 +126,14 @@ export function requestOutcomeOf(error: unknown): OperationOutcome {
   if (!(error instanceof HoldfastError) || isKeyDenial(error)) return 'failed'
   if (error instanceof RefusalError || error.code === 'OVERLOADED') return 'refused'
   return outcomeOfStatus(statusOf(error))
+}
+
+/**
+ * Returns the cause with which a failed request to an exposed route makes an error group. A HoldfastError makes none: it
+ * passes on the failure of a command, view or hook, which has a group of its own, or else no line of the app has failed.
+ */
+export function requestCauseOf(error: unknown): FailureCause | undefined {
+  return error instanceof HoldfastError && !isKeyDenial(error) ? undefined : { error }
 }
 
 /** As in OpenTelemetry's conventions, only a status of 500 or more is a failure of the server. */

@@ -2,8 +2,14 @@
 
 import type { Clock } from '../../common/base/ports.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
-import { type Operation, type OperationOutcome, type OperationStats, OTHER } from '../runtime/base/operations.js'
-import { outcomeOfStatus, requestOutcomeOf } from './errors.js'
+import {
+  type FailureCause,
+  type Operation,
+  type OperationOutcome,
+  type OperationStats,
+  OTHER,
+} from '../runtime/base/operations.js'
+import { outcomeOfStatus, requestCauseOf, requestOutcomeOf } from './errors.js'
 import type { Transport } from './transport.js'
 
 /** The methods that OpenTelemetry's conventions know. */
@@ -47,6 +53,7 @@ export class RequestMeter {
   readonly #startedMs: number
   /** Set if an error has decided the outcome. It tells more than the status, which is 503 for an overload and for a fault. */
   #outcome: OperationOutcome | null = null
+  #cause: FailureCause | undefined
   #phase: 'pending' | 'streaming' | 'closed' = 'pending'
 
   constructor(deps: MeterDeps, transport: Transport) {
@@ -56,11 +63,15 @@ export class RequestMeter {
   }
 
   onError(error: unknown): void {
-    this.#outcome ??= requestOutcomeOf(error)
+    if (this.#outcome !== null) return
+    this.#outcome = requestOutcomeOf(error)
+    // Whatever `fetch` throws has passed through the app's code.
+    this.#cause = this.route === FETCH_ROUTE ? { error } : requestCauseOf(error)
   }
 
   /** The body of a response has thrown after the status was sent. */
-  onBrokenBody(): void {
+  onBrokenBody(error: unknown): void {
+    this.#cause = { error }
     this.#outcome = 'failed'
   }
 
@@ -77,7 +88,8 @@ export class RequestMeter {
       const { outgoing } = this.#transport
       const status = writtenStatus ?? (outgoing?.headersSent ? outgoing.statusCode : null)
       this.#count(this.#outcome ?? (status === null ? 'cancelled' : outcomeOfStatus(status)), status)
-    } else if (this.#outcome === 'failed') this.#deps.operations.record(this.route.operation, 'failed', null)
+    } else if (this.#outcome === 'failed')
+      this.#deps.operations.record(this.route.operation, 'failed', null, this.#cause)
     this.#phase = 'closed'
   }
 
@@ -85,7 +97,7 @@ export class RequestMeter {
     const { clock, operations, metrics } = this.#deps
     const { method } = this.#transport
     const operation = method === 'OPTIONS' ? PREFLIGHT : this.route.operation
-    operations.record(operation, outcome, clock.monotonicMs() - this.#startedMs)
+    operations.record(operation, outcome, clock.monotonicMs() - this.#startedMs, this.#cause)
     if (status !== null) metrics?.onHttpResponse(METHODS.has(method) ? method : OTHER, this.route.path, status)
   }
 }

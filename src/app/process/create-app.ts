@@ -33,7 +33,7 @@ import { tasksIn } from '../model/workflow/api/task.js'
 import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import { OperationStats } from '../runtime/base/operations.js'
-import type { Assignment } from '../runtime/base/ports.js'
+import type { Assignment, ErrorGroupOptions } from '../runtime/base/ports.js'
 import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
 import { refuseHostInFrameworkWorker } from './framework-worker.js'
@@ -43,6 +43,7 @@ import { openTracer } from './monitoring/opentelemetry.js'
 import { freeBytesOf, gatewayLimitsFor, withPageLimits } from './page-limits.js'
 import { replaceHosts } from './process-hosts.js'
 import { refuseHostInRelease } from './release-process.js'
+import { sdkPaths } from './sdk-paths.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { openSubprocessPool } from './subprocess/open.js'
@@ -257,6 +258,7 @@ export async function startApp(
     /** Makes the gateway refuse the visitors that it would refuse with TLS. */
     readonly isDevelopment: boolean
     readonly runnerFd: number
+    readonly errorGroups: ErrorGroupOptions
   },
 ): Promise<StartedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -314,6 +316,7 @@ export async function startApp(
     handsOverAtOnce: deployment?.isDevelopment,
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
+    errorGroups: deployment?.errorGroups ?? (isHost ? { libraryPaths: sdkPaths(), maskedTexts: [] } : undefined),
   }
   const app = await openApp(ports, {
     name: options.name,

@@ -10,6 +10,7 @@
  */
 
 import { hasShape } from '../../app/runtime/base/row-shapes.js'
+import { LOG_AGE_MS_MAX } from '../../app/runtime/storage/error-groups.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -26,7 +27,7 @@ export const APP_OUTPUT = 'app'
 /** From the least to the most severe. */
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
 
-export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
+export const LOG_RETENTION = { ageMs: LOG_AGE_MS_MAX, bytes: 64 * 2 ** 20 }
 /** A line takes up to four times its stored size in memory, so only a forged log exceeds this. */
 const READ_BYTES_MAX = 4 * LOG_RETENTION.bytes
 /** Trimming frees a little more than necessary, so that not every later write needs it again. */

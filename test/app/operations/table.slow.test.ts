@@ -16,10 +16,16 @@ interface UntypedClient {
 
 class Shop {
   readonly world: SocketWorld
+  /** The failures that would make error groups. */
+  readonly errors: { operation: string; stack: string | undefined; source: string | undefined }[] = []
   readonly #ofServer = new OperationStats()
 
   constructor(fixture: Fixture) {
     this.world = new SocketWorld(fixture, { authenticate, expose: exposures, deps: { operations: this.#ofServer } })
+    for (const operations of [(fixture.hosts[0] as SimHost).operations, this.#ofServer]) {
+      operations.onFailure = ({ kind, type, name }, { stack, cause }, source) =>
+        this.errors.push({ operation: `${kind}|${type}|${name}`, stack: cause?.stack ?? stack, source: source?.type })
+    }
   }
 
   get app() {
@@ -157,6 +163,13 @@ it.each(CASES)('$operation counts $order as $outcome', ({ operation, order, outc
     const outcomes = Object.entries(tally?.outcomes ?? {}).filter(([, count]) => count > 0)
     expect(outcomes.map(([name]) => name)).toEqual([outcome])
     expect(tally!.buckets.some((count) => count > 0)).toBe(!WITHOUT_DURATION.includes(`${operation} ${outcome}`))
+    // A request that passes on the failure of a command, view or hook makes no second group.
+    const hasGroup = outcome === 'failed' && !/^(http|socket)/.test(operation)
+    const error = shop.errors.find((each) => each.operation === operation)
+    expect(error !== undefined).toBe(hasGroup)
+    // The error of a run has no stack trace, and the declined step has left the state by then.
+    if (hasGroup && order !== 'task:decline') expect(error!.stack).toMatch(/^ +at .*operations\/shop\./)
+    if (hasGroup) expect(error!.source === undefined).toBe(operation.startsWith('hook'))
     await shop.world.close()
   }),
 )

@@ -3,6 +3,9 @@
  * all get their figures from here.
  */
 
+import type { TaskFailure } from '../../model/workflow/api/types.js'
+import { describeFailure } from '../../model/workflow/errors/failure.js'
+
 /** Where the user's code runs, or a visitor is answered. docs/reference/metrics.md explains each kind. */
 export type OperationKind =
   | 'command'
@@ -39,6 +42,18 @@ export interface Operation {
 export const OUTCOMES = ['ok', 'rejected', 'refused', 'failed', 'cancelled'] as const
 export type OperationOutcome = (typeof OUTCOMES)[number]
 
+/** The run or entity that has met an error. */
+export interface FailureSource {
+  readonly category: 'workflow' | 'entity'
+  readonly type: string
+  readonly id: string
+}
+
+/** Why an operation has failed: what was thrown, or the description of that if there is one already. */
+export type FailureCause = ({ readonly error: unknown } | { readonly failure: TaskFailure }) & {
+  readonly source?: FailureSource | undefined
+}
+
 /** Stands for a name that the app has not defined, as in OpenTelemetry's conventions. */
 export const OTHER = '_OTHER'
 
@@ -70,6 +85,8 @@ export type OperationTotals = Operation & Readonly<Pick<Tally, 'outcomes' | 'buc
 
 /** The tallies of one app in one process. An operation appears once it has first ended. */
 export class OperationStats {
+  /** Gets each failure that has a cause. A host stores them as error groups. */
+  onFailure: ((operation: Operation, failure: TaskFailure, source: FailureSource | undefined) => void) | undefined
   readonly #tallies = new Map<Operation, Tally>()
   /** By kind, type and name. Nested maps spare each call the building and hashing of a key. */
   readonly #index = new Map<OperationKind, Map<string, Map<string, Tally>>>()
@@ -79,10 +96,15 @@ export class OperationStats {
     return this.#tallies
   }
 
-  /** Counts an operation that has ended. `durationMs` is null if there is none to measure. */
-  record(operation: Operation, outcome: OperationOutcome, durationMs: number | null): void {
+  /**
+   * Counts an operation that has ended. `durationMs` is null if there is none to measure. `cause` is ignored unless the
+   * operation has failed.
+   */
+  record(operation: Operation, outcome: OperationOutcome, durationMs: number | null, cause?: FailureCause): void {
     const tally = this.#index.get(operation.kind)?.get(operation.type)?.get(operation.name) ?? this.#add(operation)
     tally.add(outcome, durationMs)
+    if (outcome !== 'failed' || cause === undefined) return
+    this.onFailure?.(operation, 'failure' in cause ? cause.failure : describeFailure(cause.error), cause.source)
   }
 
   #add({ kind, type, name }: Operation): Tally {

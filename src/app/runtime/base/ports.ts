@@ -148,5 +148,17 @@ export interface AppPorts {
   readonly handsOverAtOnce?: boolean | undefined
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
+  /** Without it, as in the simulator, a host stores no error groups. */
+  readonly errorGroups?: ErrorGroupOptions | undefined
   readonly limits: AppLimits
+}
+
+/** What a host needs to know about its process, to sort its errors into groups. */
+export interface ErrorGroupOptions {
+  /** The folders whose stack frames are Holdfast's own. */
+  readonly libraryPaths: readonly string[]
+  /** The secrets that the app's logs mask, in all their spellings. Longer ones come first. */
+  readonly maskedTexts: readonly string[]
+  /** Undefined on a self-managed host. */
+  readonly release?: number | undefined
 }

@@ -6,7 +6,9 @@ import { type OperationKind, OTHER } from '../base/operations.js'
 
 const NAMED_MAX = 3
 
-const NAMES: Record<OperationKind, (operation: FailingOperation) => string> = {
+type NamedOperation = Pick<FailingOperation, 'kind' | 'type' | 'name'>
+
+const NAMES: Record<OperationKind, (operation: NamedOperation) => string> = {
   command: ({ type, name }) => `the command ${name} of ${type}`,
   view: ({ type, name }) => `the view ${name} of ${type}`,
   liveView: ({ type, name }) => `the live view ${name} of ${type}`,
@@ -44,9 +46,14 @@ export function describeFailing(operations: readonly FailingOperation[]): string
   return `in the last ${FAILURE_RULE.windowMs / 60_000} minutes, ${phrases.join(', ')}`
 }
 
-function describeOne(operation: FailingOperation): string {
-  const { kind, failed, total } = operation
+/** Returns a phrase such as "the command add of cart". */
+export function describeOperation(operation: NamedOperation): string {
+  const { kind } = operation
   // A host has written the kind, and may be of a later release.
-  const name = Object.hasOwn(NAMES, kind) ? NAMES[kind as OperationKind](operation) : `${kind} ${operation.name}`
-  return `${name} failed ${failed.toLocaleString('en')} of ${total.toLocaleString('en')} times`
+  return Object.hasOwn(NAMES, kind) ? NAMES[kind as OperationKind](operation) : `${kind} ${operation.name}`
+}
+
+function describeOne(operation: FailingOperation): string {
+  const { failed, total } = operation
+  return `${describeOperation(operation)} failed ${failed.toLocaleString('en')} of ${total.toLocaleString('en')} times`
 }

@@ -10,6 +10,7 @@ import {
 } from '../../model/entity/views/view.js'
 import { type OperationOutcome, OTHER, outcomeOfFailure } from '../base/operations.js'
 import type { Invocation } from '../base/ports.js'
+import { failureCauseOf } from './failure-cause.js'
 import { logHandlerError } from './log-messages.js'
 import { quarantineError } from './quarantine.js'
 import type { ShardServices } from './services.js'
@@ -74,30 +75,38 @@ export class HandlerGuard {
     const invocation = { handler, input, timeLimit }
     const error = this.quarantineErrorOf(invocation)
     if (error !== null) {
-      this.countView(request, 'failed', null)
+      this.countView(request, 'failed', null, error)
       return { failed: error.code, message: error.message }
     }
     let outcome: OperationOutcome = 'ok'
+    let thrown: HoldfastError | undefined
     const onRejection = () => {
       outcome = 'rejected'
     }
     const onFailure = (failure: HoldfastError) => {
       outcome = outcomeOfFailure(failure)
+      thrown = failure
       this.maybeLogViewFailure(failure)
     }
     const { clock } = this.#entity.shard.host.ports
     const startedMs = clock.monotonicMs()
     const result = this.run(() => evaluate({ ...request, timeLimit, onRejection, onFailure }), invocation)
-    this.countView(request, outcome, clock.monotonicMs() - startedMs)
+    this.countView(request, outcome, clock.monotonicMs() - startedMs, thrown)
     return result
   }
 
   /** Counts an evaluation of a view of the durable state. A caller can ask for any name. */
-  countView({ view }: ViewInvocation, outcome: OperationOutcome, durationMs: number | null): void {
+  countView(
+    { view }: ViewInvocation,
+    outcome: OperationOutcome,
+    durationMs: number | null,
+    error?: HoldfastError,
+  ): void {
     const { host, definition } = this.#entity.shard
     if (!definition.isUserCode) return
     const name = definition.views.has(view) ? view : OTHER
-    host.ports.operations.record({ kind: 'view', type: definition.type, name }, outcome, durationMs)
+    const cause = error && failureCauseOf(this.#entity, error)
+    host.ports.operations.record({ kind: 'view', type: definition.type, name }, outcome, durationMs, cause)
   }
 
   /** Logs the failure of a view, unless its caller is at fault, or this entity has logged one recently. */

@@ -7,6 +7,7 @@ import { entityName, type Suspension } from '../../model/entity/rows.js'
 import type { Operation, OperationOutcome } from '../base/operations.js'
 import type { Invocation } from '../base/ports.js'
 import type { ActiveEntity } from './active-entity.js'
+import { failureCauseOf } from './failure-cause.js'
 import { loggerFor, logHandlerError } from './log-messages.js'
 
 /** The backoff before retrying a failed timer handler, tick or driver transition. */
@@ -24,6 +25,11 @@ export interface TransitionAttempt {
   /** If the transition sends to a receiver that the gate considers full, it is undone, and `onRefused` is called. */
   readonly gate?: SendGate | undefined
   readonly onRefused?: (receiver: Receiver) => void
+}
+
+interface AttemptResult {
+  readonly outcome: OperationOutcome
+  readonly error?: HoldfastError
 }
 
 /** An entity whose parts take transitions. */
@@ -60,10 +66,11 @@ export class TransitionRunner {
     const { type, isUserCode } = machine.definition
     const { clock, operations } = this.#entity.shard.host.ports
     const startedMs = clock.monotonicMs()
-    const outcome = this.#take(machine, attempt)
+    const { outcome, error } = this.#take(machine, attempt)
     if (isUserCode && attempt.operation !== undefined) {
       const { kind, name } = attempt.operation
-      operations.record({ kind, type, name }, outcome, clock.monotonicMs() - startedMs)
+      const cause = error && failureCauseOf(this.#entity, error)
+      operations.record({ kind, type, name }, outcome, clock.monotonicMs() - startedMs, cause)
     }
     return outcome === 'ok'
   }
@@ -73,7 +80,7 @@ export class TransitionRunner {
     this.backoffUntilMs = 0
   }
 
-  #take(machine: EntityMachine, { take, invocation, onFailure, gate, onRefused }: TransitionAttempt): OperationOutcome {
+  #take(machine: EntityMachine, { take, invocation, onFailure, gate, onRefused }: TransitionAttempt): AttemptResult {
     const entity = this.#entity
     try {
       const quarantineError = invocation && entity.guard.quarantineErrorOf(invocation)
@@ -81,13 +88,13 @@ export class TransitionRunner {
       const transition = entity.guard.run(() => machine.withGate(gate, take), invocation)
       if (transition !== null) entity.record(machine, transition)
       this.#failuresInARow = 0
-      return 'ok'
+      return { outcome: 'ok' }
     } catch (error) {
       if (error instanceof ReceiverFullError) onRefused?.(error.receiver)
       else if (error instanceof HoldfastError) this.#onFailure(machine, error, onFailure)
       else throw error
       entity.reloadIfStale()
-      return error instanceof ReceiverFullError ? 'refused' : 'failed'
+      return error instanceof ReceiverFullError ? { outcome: 'refused' } : { outcome: 'failed', error }
     }
   }
 

@@ -24,21 +24,22 @@ export class AppDeletedError extends HoldfastError {
 export class AppIncarnation {
   /** Makes a batch fail once the app is being deleted. */
   readonly check: BatchOperation
+  /** The version of the app's incarnation row. */
+  readonly version: number
   readonly #db: Holdfast
   readonly #app: string
-  readonly #version: number
 
   constructor(db: Holdfast, app: string, version: number) {
     this.check = { check: keys.incarnation(app), ifVersion: version }
     this.#db = db
     this.#app = app
-    this.#version = version
+    this.version = version
   }
 
   /** @throws AppDeletedError */
   async expectCurrent(options?: CallOptions): Promise<void> {
     const entry = await this.#db.getEntry(keys.incarnation(this.#app), options)
-    if (entry?.version !== this.#version) throw new AppDeletedError(this.#app)
+    if (entry?.version !== this.version) throw new AppDeletedError(this.#app)
   }
 }
 

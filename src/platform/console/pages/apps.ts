@@ -33,6 +33,7 @@ import {
 import { appProblemBadges, problemList } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { hostsTable } from './cluster.js'
+import { errorsSection } from './error-groups.js'
 import { schedulesTable } from './schedules.js'
 
 const LOG_LINES = { recent: 20, page: 500 }
@@ -71,8 +72,9 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
   const isDeployed = await hasDeployment({ db, app })
   if (!isDeployed && (await db.getEntry(keys.apps(app))) === undefined)
     throw new RejectedError('NOT_FOUND', `there is no app ${app}`)
-  const [health, schedules, releases, logs] = await Promise.all([
+  const [health, errors, schedules, releases, logs] = await Promise.all([
     request.health(app),
+    errorsSection(request, app),
     readSchedules(db, app),
     isDeployed && listReleases({ db, app }),
     isDeployed && readLogs(db, app, { limit: LOG_LINES.recent }),
@@ -92,6 +94,7 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
     body: [
       note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
       others.length > 0 && section('Needs attention', problemList(others)),
+      errors,
       section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
       releases && section('Releases', releasesTable(releases, deployment?.failedRelease ?? null)),
       schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),

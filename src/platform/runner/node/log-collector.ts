@@ -62,6 +62,11 @@ export class LogCollector {
     return this.#maskedInErrors
   }
 
+  /** The texts that `mask` hides. */
+  get maskedInLogs(): readonly string[] {
+    return this.#secrets
+  }
+
   mask(text: string): string {
     return maskSecrets(text, this.#secrets)
   }

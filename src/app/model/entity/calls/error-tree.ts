@@ -48,10 +48,14 @@ export function propertyOf(error: unknown, name: string): unknown {
 export function stackFramesOf(error: unknown): string[] {
   const stack = propertyOf(error, 'stack')
   if (typeof stack !== 'string') return []
-  const message = propertyOf(error, 'message')
-  // Only a message of several lines can contain a frame. It is not in the stack if it has been replaced.
-  const withoutMessage = typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack
-  return withoutMessage.split('\n').filter((line) => line.startsWith('    at '))
+  return withoutFalseFrames(stack, propertyOf(error, 'message'))
+    .split('\n')
+    .filter((line) => line.startsWith('    at '))
+}
+
+/** Removes an error's message from its stack trace if it has lines that look like frames. It may quote a visitor's input. */
+export function withoutFalseFrames(stack: string, message: unknown): string {
+  return typeof message === 'string' && message.includes('\n    at ') ? stack.replace(message, '') : stack
 }
 
 /** Formats the descriptions of an error's members, to follow its message. */

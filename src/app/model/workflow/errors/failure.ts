@@ -3,7 +3,13 @@
  * `StepError`, the form in which it is passed on. An error's members are its `errors`, as in an `AggregateError`.
  */
 
-import { type ErrorTree, errorTreeOf, memberList, propertyOf } from '../../entity/calls/error-tree.js'
+import {
+  type ErrorTree,
+  errorTreeOf,
+  memberList,
+  propertyOf,
+  withoutFalseFrames,
+} from '../../entity/calls/error-tree.js'
 import { maskSecrets } from '../../entity/calls/masking.js'
 import { ownTextOf } from '../../entity/calls/outcome.js'
 import { encode } from '../../entity/values/values.js'
@@ -101,7 +107,7 @@ function failureOf(
     ...(typeof code === 'string' && { code: clip(code, lengths.name) }),
     ...(Number.isFinite(code) && { code: code as number }),
     ...(status !== undefined && { status: status as number }),
-    ...(typeof stack === 'string' && { stack: clip(framesOf(stack), lengths.stack) }),
+    ...(typeof stack === 'string' && { stack: clip(framesOf(withoutFalseFrames(stack, message)), lengths.stack) }),
   }
   return {
     ...basics,

@@ -1,0 +1,56 @@
+/** The errors of an app, in groups. */
+
+import { keys } from '../../../app/model/entity/rows.js'
+import { OTHER } from '../../../app/runtime/base/operations.js'
+import { describeOperation } from '../../../app/runtime/diagnostics/failing-operations.js'
+import { type ErrorGroup, type Occurrence, readErrorGroups } from '../../../app/runtime/storage/error-groups.js'
+import { type Content, type Html, html } from '../html.js'
+import { count, duration, link, PATHS, section, time, withoutChildIds } from '../layout.js'
+import type { ConsoleRequest } from '../request.js'
+
+const GROUPS_SHOWN = 10
+/** A group is highlighted for this long after its last error. */
+const RECENT_MS = 5 * 60_000
+
+/** Shows nothing to a user who may not read the app's logs. */
+export async function errorsSection(request: ConsoleRequest, app: string): Promise<Content> {
+  if (!(await request.mayRead(keys.errorGroups(app)))) return null
+  const groups = await readErrorGroups(request.db, app)
+  if (groups.length === 0) return section('Errors', html`<p class="card empty">No errors in the last three days.</p>`)
+  const shown = request.oneOf('errors', ['all']) === undefined ? groups.slice(0, GROUPS_SHOWN) : groups
+  return section('Errors', [
+    html`<div class="scroll">${shown.map((group) => groupEntry(app, group))}</div>`,
+    shown.length < groups.length &&
+      html`<p>${link(PATHS.app, { app, errors: 'all' }, `Show all ${groups.length} groups`)}</p>`,
+  ])
+}
+
+/** The id keeps a stack trace open when a refresh changes the order of the groups. */
+function groupEntry(app: string, group: ErrorGroup & { readonly id: string }): Html {
+  const { id, first, last, sample } = group
+  const ageMs = Date.now() - last.at
+  // The count of a group is 0 if the only write that had one was lost.
+  const total = Math.max(1, group.count)
+  return html`<article id="error-${id}" class="error-group ${ageMs < RECENT_MS && 'bad'}">
+<div class="total"><b>${count(total)}</b><div>${duration(ageMs)} ago</div></div>
+<div><h3>${titleOf(group)}</h3>
+<div><code>${sample.message}</code></div>
+<div class="dim">First ${occurrence(first)} · Last ${occurrence(last)}${sourceLink(app, sample)}</div>
+${sample.stack !== '' && html`<details><summary>Stack trace</summary><pre>${sample.stack}</pre></details>`}</div></article>`
+}
+
+function titleOf({ operation, name, line }: ErrorGroup): Content {
+  if (name === OTHER) return 'Other errors, of too many kinds at once to be told apart'
+  return html`<b>${name}</b> in ${describeOperation(operation)}${line !== '' && html` at <b>${line}</b>`}`
+}
+
+function occurrence({ at, release }: Occurrence): Content {
+  return [time(at), release !== undefined && ` in release ${release}`]
+}
+
+function sourceLink(app: string, { source }: ErrorGroup['sample']): Content {
+  if (source === undefined) return null
+  const { category, type, id } = source
+  const path = category === 'workflow' ? PATHS.run : PATHS.entity
+  return [' · For example ', link(path, { app, type, id }, withoutChildIds(`${type}/${id}`))]
+}
