@@ -83,7 +83,7 @@ export class Tally {
 /** An operation with its tally, as plain data. */
 export type OperationTotals = Operation & Readonly<Pick<Tally, 'outcomes' | 'buckets' | 'totalMs'>>
 
-/** The tallies of one app in one process. An operation appears once it has first ended. */
+/** The counters of one app in one process. An operation has none until its first call has ended. */
 export class OperationStats {
   /** Gets each failure that has a cause. A host stores them as error groups. */
   onFailure: ((operation: Operation, failure: TaskFailure, source: FailureSource | undefined) => void) | undefined

@@ -49,7 +49,7 @@ export function describeFailing(operations: readonly FailingOperation[]): string
 /** Returns a phrase such as "the command add of cart". */
 export function describeOperation(operation: NamedOperation): string {
   const { kind } = operation
-  // A host has written the kind, and may be of a later release.
+  // The kind comes from a heartbeat, and a host with a newer Holdfast may report one that this version does not know.
   return Object.hasOwn(NAMES, kind) ? NAMES[kind as OperationKind](operation) : `${kind} ${operation.name}`
 }
 
