@@ -195,7 +195,13 @@ async function deployInProcess(db: Holdfast, names: readonly string[]): Promise<
       return { stop: () => void stop(), kill: () => void stop() }
     },
   }
-  const options = { name: 'setup', apps: null, memoryMb: 1_024 * names.length, publicKey: null }
+  const options = {
+    name: 'setup',
+    apps: null,
+    memoryMb: 1_024 * names.length,
+    publicKey: null,
+    libraryVersion: bundle.libraryVersion,
+  }
   const runner = await startRunner({ db, clock, logger: silentLogger, processes, probe: createProbe() }, options)
   await Promise.all(names.map((app) => deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })))
   for (const app of names) await untilAsleep(db, app)

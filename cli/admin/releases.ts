@@ -1,6 +1,6 @@
 import type { ClusterStatus } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { isNewerLibrary } from '../../src/platform/deploy/library-version.js'
+import { isNewerLibrary } from '../../src/common/base/library.js'
 
 /**
  * Checks that a rolling upgrade has reached every node that answers. The cluster itself refuses to finalize only if the

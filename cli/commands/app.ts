@@ -19,18 +19,22 @@ import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 import { deleteAppCommand } from './app-delete.js'
+import { finalizeUpgradeCommand } from './app-finalize-upgrade.js'
 import { lifecycleCommands } from './app-lifecycle.js'
 import { pauseCommand, resumeCommand } from './app-pause.js'
+import { statusCommand } from './app-status.js'
 
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
   return commandGroup('app', {}, [
     listCommand(context),
+    statusCommand(context),
     ...lifecycleCommands(context),
     pauseCommand(context),
     resumeCommand(context),
     checkCommand(context),
+    finalizeUpgradeCommand(context),
     deleteAppCommand(context),
   ])
 }

@@ -217,8 +217,9 @@ async function serve(
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
-    const { adoptOwnApps } = await import('../dev/own-apps.js')
+    const { adoptOwnApps, finalizeOwnApps } = await import('../dev/own-apps.js')
     directory.write({ ...state, initialised: true, cluster: await adoptOwnApps(db, state.cluster) })
+    await finalizeOwnApps(db, log)
     const { serveConsole } = await import('../admin/apps.js')
     const [{ port, httpPort }] = state.nodes as [DevNode]
     // If the nodes use random ports, so do the console and the app: a fixed offset could collide with another cluster.

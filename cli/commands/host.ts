@@ -22,11 +22,12 @@ entities in its memory.`,
       const hosts = await withCluster(context, options, async (db) =>
         listOfIntactApps(await selectApps(db, options.app), (app) => readHosts(db, [app], Date.now())),
       )
-      const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, serves, tasks }) => {
+      const rows = hosts.map(({ app, host, address, libraryVersion, up, seenMs, shards, entities, serves, tasks }) => {
         const names = [...serves, ...Object.keys(tasks).filter((task) => taskLabel(task) === task)].join(',')
-        return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, names]
+        const seen = `${Math.round(seenMs / 1_000)}s`
+        return [app, host, address, libraryVersion, up ? 'up' : 'down', seen, shards, entities, names]
       })
-      const headings = ['APP', 'HOST', 'ADDRESS', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']
+      const headings = ['APP', 'HOST', 'ADDRESS', 'VERSION', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']
       await writeResult(context.terminal, options, hosts, table(headings, rows))
     })
   return commandGroup('host', {}, [list])

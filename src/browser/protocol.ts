@@ -6,7 +6,10 @@
  * client must acknowledge the frame, and otherwise 0.
  */
 
-/** The WebSocket subprotocol, which names the version. A server refuses any other, and says so in its first message. */
+/**
+ * The WebSocket subprotocol. A server refuses any other, and says so in its first message. It stays as it is, because open
+ * pages outlive upgrades: the protocol only grows, and a page sends something new only if the server's `hello` has offered it.
+ */
 export const PROTOCOL = 'holdfast.v2'
 /** Starts the subprotocol that carries a token in base64url, because a page cannot set the headers of a handshake. */
 export const TOKEN_PREFIX = 'holdfast.token.'

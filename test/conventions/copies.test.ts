@@ -3,6 +3,7 @@
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
 import { COPY_VERSION } from '../../src/common/base/brand.js'
+import { LIBRARY_VERSION } from '../../src/common/base/library.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { parseSource, readSources, type SourceFile, visit } from './project.js'
 
@@ -139,4 +140,8 @@ describe.each([
 
 it('COPY_VERSION is the major and minor version of the package', () => {
   expect(COPY_VERSION).toBe(packageVersion().split('.', 2).join('.'))
+})
+
+it('LIBRARY_VERSION is the version of the package', () => {
+  expect(LIBRARY_VERSION).toBe(packageVersion())
 })

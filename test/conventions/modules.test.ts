@@ -290,6 +290,7 @@ const restrictedPackages: readonly {
       'src/server/backup/stores/key.ts',
       'src/server/backup/stores/open.ts',
       'src/server/node/machine-limits.ts',
+      'src/common/process/package.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',
     ],

@@ -23,8 +23,10 @@ export async function pauseRecoveredApps(
       if (versionMs(version as Version) >= atMs) continue
       // An app with a malformed home cannot run anyway, and must not keep the others from being paused.
       if (!Array.isArray(key) || typeof value?.cluster !== 'string') continue
-      const { cluster, restoredAtMs, firstGeneration } = value
-      const numbers = Object.entries({ restoredAtMs, firstGeneration }).filter(([, each]) => typeof each === 'number')
+      const { cluster, restoredAtMs, firstGeneration, format } = value
+      const numbers = Object.entries({ restoredAtMs, firstGeneration, format }).filter(
+        ([, each]) => typeof each === 'number',
+      )
       const home = { cluster: cluster.toWellFormed(), ...Object.fromEntries(numbers) }
       const pause = (pausedBy: HomeRow['pausedBy']) => db.put(key, { ...home, pausedBy }, { ...call, codec: 'msgpack' })
       await pause('recovery')

@@ -36,6 +36,11 @@ export interface HomeRow {
   readonly restoredAtMs?: number
   /** Deployed hosts of earlier generations were started without the inherited secrets, and stay paused. */
   readonly firstGeneration?: number
+  /**
+   * The format that the app's creator has chosen, or to which it was last raised. The registry has the one that counts.
+   * This copy is for the first host, which stores that, and for runners, which do not follow the registry.
+   */
+  readonly format?: number
 }
 
 const DEPLOY = [APP_KEY_TAG, '$deploy'] as const

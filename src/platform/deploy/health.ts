@@ -76,6 +76,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const ofTypes = checked.map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
   const problems = [
     ...deploymentProblems(app, deployment, pause),
+    ...unfitRunnerProblems(app, deployment),
     ...failingProblems(app, hosts),
     ...overloadProblems(app, hosts),
     ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
@@ -137,6 +138,18 @@ function overloadProblems(app: string, hosts: readonly { host: string; overload?
   const queue = `the longest queue is "${worst.queue}" on ${worst.host}, with a wait of ${(worst.waitMs / 1_000).toFixed(1)} s`
   const cause = `${queue}; a large batch ends by itself, but if this lasts, make the handlers cheaper, or add machines and raise maxHosts`
   return [{ app, kind: 'overloaded', count: overloads.length, cause }]
+}
+
+/** Without any other runner, the app's state says the same. */
+function unfitRunnerProblems(app: string, deployment: AppStatus | null): Problem[] {
+  if (deployment === null || deployment.state === 'no runner') return []
+  return deployment.unfitRunners.map(({ message }) => ({
+    app,
+    kind: 'deployment',
+    count: 1,
+    title: 'runner cannot host',
+    cause: message,
+  }))
 }
 
 function deploymentProblems(app: string, deployment: AppStatus | null, pause: Pause | null): Problem[] {

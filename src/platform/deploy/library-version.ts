@@ -1,18 +1,48 @@
-import { COPY_VERSION } from '../../common/base/brand.js'
+/** Decides which releases a runner can run. A release runs on its runner's copy of the SDK (decision 0117). */
+import { FIRST_APP_FORMAT, isNewerLibrary } from '../../common/base/library.js'
+import type { RunnerHeartbeat, RunnerRow } from './rows.js'
 
-/** Compares two versions of Holdfast by major and minor. A patch release adds nothing that an app could depend on. */
-export function isNewerLibrary(version: string, other: string): boolean {
-  const minor = (text: string) => text.split('.', 2).join('.')
-  return minor(version).localeCompare(minor(other), 'en', { numeric: true }) > 0
-}
+/** The oldest version whose code means the same on this SDK. Only a major release after 1.0 may raise it. */
+export const OLDEST_API = '0.7'
 
 /**
- * Says why a release that was built for this version of Holdfast can no longer run, or returns null if it can. A release
- * runs on its runner's copy of the SDK, and a minor version may change what the same code does.
+ * Says why a release that was built for this version of Holdfast can no longer run, or returns null if it can.
  * A manifest without a version is older than 0.4, which left such releases in the list of an app.
  */
 export function outdatedReleaseProblem(version = '0.3'): string | null {
-  if (!isNewerLibrary(COPY_VERSION, version)) return null
-  const problem = `it was built for Holdfast ${version}, and runners need ${COPY_VERSION}`
+  if (!isNewerLibrary(OLDEST_API, version)) return null
+  const problem = `it was built for Holdfast ${version}, and runners need ${OLDEST_API} or later`
   return `${problem}; upgrade its project as the changelog describes, and deploy it again`
+}
+
+/** What an app asks of the version of a runner. */
+export interface VersionNeeds {
+  /** The version of Holdfast that has built the active release, if there is one. */
+  readonly releaseVersion: string | undefined
+  /** See `HomeRow.format`. */
+  readonly format: number | undefined
+}
+
+type RunnerVersion = Pick<RunnerRow, 'libraryVersion' | 'appFormat'>
+
+/** Says why a runner is too old for an app, and what to do. Returns null if it is not. */
+export function whyTooOld(runner: RunnerVersion, { releaseVersion, format = FIRST_APP_FORMAT }: VersionNeeds) {
+  const { libraryVersion, appFormat = FIRST_APP_FORMAT } = runner
+  if (format > appFormat)
+    return `it has Holdfast ${libraryVersion}, and the app's upgrade to a later version has been finalized; upgrade the runner`
+  if (releaseVersion === undefined || !isNewerLibrary(releaseVersion, libraryVersion)) return null
+  const advice = 'upgrade the runner, or roll the app back to a release of its version'
+  return `it has Holdfast ${libraryVersion}, and the active release was built for ${releaseVersion}; ${advice}`
+}
+
+/** Says why a runner can start no host of an app, and what to do. Returns null if it can. */
+export function whyCannotHost(runner: RunnerVersion & Pick<RunnerHeartbeat, 'isReplaced'>, needs: VersionNeeds) {
+  if (!runner.isReplaced) return whyTooOld(runner, needs)
+  const advice = 'restart it, or install that version there again'
+  return `the files of Holdfast ${runner.libraryVersion} were replaced or deleted while it was running; ${advice}`
+}
+
+/** `problem` comes from `whyCannotHost`. */
+export function describeUnfitRunner(runner: string, app: string, problem: string): string {
+  return `the runner ${runner} can start no host of ${app}, because ${problem}`
 }

@@ -67,9 +67,11 @@ export async function resumeApp(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const cluster = await clusterIdOf(db)
   const { home = { cluster: '' }, version, pause } = await readHome(db, app)
-  const resumed: HomeRow = mayRepeatWork(pause)
-    ? { cluster, restoredAtMs: await readClusterTime(context) }
-    : { cluster }
+  const resumed: HomeRow = {
+    cluster,
+    ...(home.format !== undefined && { format: home.format }),
+    ...(mayRepeatWork(pause) && { restoredAtMs: await readClusterTime(context) }),
+  }
   const isDeployedCopy = home.cluster !== cluster && (await hasDeployment(context))
   if (isDeployedCopy) return resumeDeployedCopy(context, resumed, version)
   const { pausedBy: _, ...rest }: HomeRow = home

@@ -5,9 +5,9 @@ import type { Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
-import { outdatedReleaseProblem } from './library-version.js'
+import { describeUnfitRunner, outdatedReleaseProblem, whyCannotHost } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
-import { readManifests, readRequiredTasks, taskProviders } from './releases.js'
+import { readManifests, readReleaseVersion, readRequiredTasks, taskProviders } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
 import { readAppRows } from './spec.js'
@@ -42,7 +42,7 @@ export async function readLiveRegistrations(
  * @throws HoldfastError `NOT_FOUND` if the app has never been deployed.
  */
 export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
-  const [{ spec, plan }, { pause }, runners] = await Promise.all([
+  const [{ spec, plan }, { home, pause }, runners] = await Promise.all([
     readAppRows({ db, app }),
     readHome(db, app),
     readRunners(db, app, nowMs),
@@ -52,14 +52,20 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     if (runner === undefined) return []
     const load = runner.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
     const unreachable = explainPartition(runner, runners) ?? explainWrongCertificate(app, { ...host, load }, runners)
-    return [{ ...host, load, unreachable }]
+    return [{ ...host, libraryVersion: runner.libraryVersion, load, unreachable }]
   })
   // A runner that cannot be reached loses its hosts, unless they are the only ones.
   const partitions = runners.map((runner) => explainPartition(runner, runners))
   const unreachable = [...hosts.map((host) => host.unreachable), ...partitions].find((each) => each !== null)
-  const hasRunner = runners.some(({ isDraining }) => !isDraining)
+  const needs = { releaseVersion: await readReleaseVersion({ db, app }, spec.release), format: home?.format }
+  const staying = runners.filter(({ isDraining }) => !isDraining)
+  const unfitRunners = staying.flatMap((runner) => {
+    const problem = whyCannotHost(runner, needs)
+    return problem === null ? [] : [{ name: runner.name, message: describeUnfitRunner(runner.name, app, problem) }]
+  })
   const ofHosts =
-    obstacle(app, spec, { hasRunner }) ?? (await plannedState(db, app, { spec, plan, unreachable }, nowMs))
+    obstacle(app, spec, { runners: staying.length, unfitRunners, hosts }) ??
+    (await plannedState(db, app, { spec, plan, unreachable }, nowMs))
   const [state, reason] = pause === null ? ofHosts : pausedState(app, pause, ofHosts)
   const { release, generation } = spec
   const wakeAt = state === 'asleep' ? plan.wakeAt : null
@@ -72,6 +78,7 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     generation,
     wakeAt,
     hosts,
+    unfitRunners,
     failedRelease: failedRelease(app, spec, plan, ofHosts[0]),
   }
 }
@@ -100,10 +107,17 @@ function pausedState(app: string, pause: Pause, [state, reason]: Explained): Exp
   return ['paused', reasons.join('. ')]
 }
 
-function obstacle(app: string, spec: AppSpec, facts: { hasRunner: boolean }): Explained | null {
+function obstacle(
+  app: string,
+  spec: AppSpec,
+  facts: { runners: number } & Pick<AppStatus, 'unfitRunners' | 'hosts'>,
+): Explained | null {
   if (spec.isStopped) return ['stopped', `it was stopped; start it with \`holdfast app start ${app}\``]
   if (spec.release === null) return ['no release', `deploy one with \`holdfast deploy FILE --app ${app}\``]
-  return facts.hasRunner ? null : ['no runner', noRunnerMessage(app)]
+  const { runners, unfitRunners, hosts } = facts
+  if (runners === 0) return ['no runner', noRunnerMessage(app)]
+  const isServed = hosts.some(({ phase, generation }) => phase === 'ready' && generation === spec.generation)
+  return unfitRunners.length === runners && !isServed ? ['no runner', unfitRunners[0]!.message] : null
 }
 
 async function plannedState(

@@ -116,6 +116,8 @@ export interface AppStatus {
   readonly generation: number
   /** For a sleeping app, the time of its next work in milliseconds since the Unix epoch, if it has any. */
   readonly wakeAt: number | null
+  /** For each runner that can start no host of the app, why not, and what to do. */
+  readonly unfitRunners: readonly { readonly name: string; readonly message: string }[]
   /** The release that was rolled back automatically, until the next deploy, or a new one that is crashing and was not. */
   readonly failedRelease: {
     readonly release: number
@@ -126,6 +128,8 @@ export interface AppStatus {
     readonly message: string
   } | null
   readonly hosts: readonly (PlannedHost & {
+    /** The version of Holdfast that it runs, which is its runner's. */
+    readonly libraryVersion: string
     readonly load: HostLoad | null
     /** Why some runner cannot pass connections to the host, and what to do, or null if all can. */
     readonly unreachable: string | null

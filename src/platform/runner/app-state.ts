@@ -1,12 +1,14 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
 import { hasShape, isHomeRow, readChecked } from '../../app/runtime/base/row-shapes.js'
+import { coalesced } from '../../app/runtime/base/timing.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
 import type { Entry, Holdfast } from '../../client/types.js'
 import { deployKeys, type HomeRow, parseStateKey } from '../../common/base/app-keys.js'
 import { applyRollback } from '../deploy/failure.js'
 import { withoutInheritedSecrets } from '../deploy/inherited-secrets.js'
+import type { VersionNeeds } from '../deploy/library-version.js'
 import { openChunks, readCode } from '../deploy/release-data.js'
-import { type Manifests, noSuchRelease, readManifests } from '../deploy/releases.js'
+import { type Manifests, noSuchRelease, readManifests, readReleaseVersion } from '../deploy/releases.js'
 import { isPlan, isReleaseRow, isSpec } from '../deploy/row-shapes.js'
 import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan, type ReleaseRow } from '../deploy/rows.js'
 import type { ReleaseSource } from './ports.js'
@@ -20,10 +22,15 @@ export class AppState {
   plan = EMPTY_PLAN
   /** False if the stored plan is malformed or was deleted. The scaler then writes `plan` again. */
   isPlanIntact = true
+  /** Null until `refreshNeeds` has read them. */
+  needs: VersionNeeds | null = null
   readonly versions = { home: 0, spec: 0, plan: 0, wake: 0 }
   readonly #onChange: () => void
   #storedSpec: AppSpec | null = null
   #manifests: Manifests = new Map()
+  #format: HomeRow['format']
+  /** The release for which `needs` was read. */
+  #releaseOfNeeds: AppSpec['release'] = null
 
   constructor(db: Holdfast, app: string, onChange: () => void) {
     this.db = db
@@ -36,6 +43,7 @@ export class AppState {
     if (!(version > this.versions[row])) return
     this.versions[row] = version
     // After a malformed row, the app keeps running as it is, and its status names the row.
+    if (row === 'home' && hasShape(value, isHomeRow)) this.#format = (value as HomeRow).format
     if (row === 'spec' && hasShape(value, isSpec)) this.#storedSpec = { ...EMPTY_SPEC, ...(value as AppSpec) }
     if (row === 'plan') this.isPlanIntact = hasShape(value, isPlan)
     if (row === 'plan' && this.isPlanIntact) this.plan = { ...EMPTY_PLAN, ...(value as Plan) }
@@ -54,6 +62,15 @@ export class AppState {
     this.versions.plan = 0
     this.isPlanIntact = false
   }
+
+  /** Brings `needs` up to date. That takes a read only after another release has become active. */
+  readonly refreshNeeds = coalesced(async () => {
+    const release = this.spec?.release ?? null
+    let releaseVersion = this.needs?.releaseVersion
+    if (release !== this.#releaseOfNeeds) releaseVersion = await readReleaseVersion(this, release)
+    this.#releaseOfNeeds = release
+    this.needs = { releaseVersion, format: this.#format }
+  })
 
   /** Returns the manifests of a spec's releases. They are immutable, so they are read again only if the list changes. */
   async manifests({ history }: AppSpec): Promise<Manifests> {

@@ -2,7 +2,6 @@ import { hash } from '../../app/model/entity/rows.js'
 import { coalesced } from '../../app/runtime/base/timing.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
-import { COPY_VERSION } from '../../common/base/brand.js'
 import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -85,7 +84,17 @@ export class Membership {
   #hasLeft = false
 
   constructor(ports: RunnerPorts, options: RunnerOptions, { report, plannedRunners }: MembershipDeps) {
-    const { name, memoryMb, publicKey, platform, address, probeAddress, httpApps = [] } = options
+    const {
+      name,
+      memoryMb,
+      publicKey,
+      libraryVersion,
+      appFormat,
+      platform,
+      address,
+      probeAddress,
+      httpApps = [],
+    } = options
     const apps = options.apps && [...new Set(options.apps)]
     this.name = name
     this.#ownIds = (apps ?? [null]).map((app) => ({ app, name }))
@@ -96,7 +105,8 @@ export class Membership {
       memoryMb,
       publicKey,
       httpApps,
-      libraryVersion: COPY_VERSION,
+      libraryVersion,
+      ...(appFormat && { appFormat }),
       ...(platform && { platform }),
       ...(address && { address }),
       ...(probeAddress && { probeAddress }),

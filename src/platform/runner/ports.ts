@@ -89,4 +89,6 @@ export interface RunnerPorts {
   readonly probe: Probe
   /** Returns how many of the cores that hosts may use have lately been idle, or undefined if that is unknown. */
   idleCores?(): number | undefined
+  /** Checks whether the files from which hosts start still have the runner's version. See `RunnerHeartbeat.isReplaced`. */
+  isReplaced?(): boolean
 }

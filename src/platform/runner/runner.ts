@@ -8,6 +8,7 @@ import { deployKeys, parseStateKey } from '../../common/base/app-keys.js'
 import { cannotReach } from '../deploy/reachability.js'
 import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { AppState } from './app-state.js'
+import { HostingCheck } from './hosting-check.js'
 import { HttpRoutes } from './http-routes.js'
 import { Membership } from './membership.js'
 import type { RunnerViews } from './plan.js'
@@ -48,6 +49,7 @@ class RunnerImpl implements Runner, ScalerServices {
   readonly membership: Membership
   readonly #supervisor: Supervisor
   readonly #routes: HttpRoutes
+  readonly #hostingCheck: HostingCheck
   readonly #apps = new Map<string, AppState>()
   readonly #scalers = new Map<string, Scaler>()
   readonly #wakers = new Map<string, Waker>()
@@ -66,10 +68,12 @@ class RunnerImpl implements Runner, ScalerServices {
     })
     this.ports = ports
     this.#supervisor = supervisor
+    this.#hostingCheck = new HostingCheck(ports, options, this.onError)
     this.membership = new Membership(ports, options, {
       report: () => ({
         processes: supervisor.reports,
         isDraining: supervisor.isDraining,
+        ...(this.#hostingCheck.isReplaced && { isReplaced: true }),
         unreachable: this.#routes.prober.unreachable,
         idleCores: ports.idleCores?.(),
       }),
@@ -126,7 +130,9 @@ class RunnerImpl implements Runner, ScalerServices {
   }
 
   whyNotReady(app?: string): string | null {
-    return this.#supervisor.isDraining ? 'the runner is stopping' : this.#routes.whyNotReady(app)
+    if (this.#supervisor.isDraining) return 'the runner is stopping'
+    const state = app === undefined ? undefined : this.#apps.get(app)
+    return this.#routes.whyNotReady(app) ?? (state === undefined ? null : this.#hostingCheck.whyNotReady(state))
   }
 
   hasHttpPeer(app: string): boolean {
@@ -200,6 +206,7 @@ class RunnerImpl implements Runner, ScalerServices {
     // An app without a spec has self-managed hosts.
     if (this.#stop.signal.aborted || state.spec === null) return
     const { app } = state
+    this.#hostingCheck.update(state)
     this.#supervisor.reconcile(state)
     if (!this.membership.isScalerOf(app)) this.#scalers.delete(app)
     else if (!this.#scalers.has(app)) this.#scalers.set(app, new Scaler(this, state))
@@ -208,6 +215,7 @@ class RunnerImpl implements Runner, ScalerServices {
   }
 
   #tick(): void {
+    this.#hostingCheck.tick()
     this.#routes.prober.wake()
     // This must not wait for the heartbeat, which a runner that is cut off cannot write.
     this.#routes.endLostConnections()

@@ -1,6 +1,6 @@
 import type { RunnerRow } from '../deploy/rows.js'
 
-export interface RunnerOptions extends Omit<RunnerRow, 'libraryVersion'> {
+export interface RunnerOptions extends RunnerRow {
   /** Must differ for every start of a runner, for example the machine's name with a random suffix. */
   readonly name: string
   /**

@@ -26,7 +26,7 @@ it('refuses a deploy while a runner of 0.3.0 could be given its hosts', () =>
     await platform.addMachine({ name: 'old' })
     const row = (await platform.db.get<RunnerRow>(deployKeys.runner('old')))!
     await platform.db.put(deployKeys.runner('old'), { ...row, libraryVersion: '0.3' })
-    await expect(platform.deploy(program())).rejects.toThrow(/older than Holdfast [\d.]+: old; upgrade the runners/)
+    await expect(platform.deploy(program())).rejects.toThrow(/older than Holdfast \S+: old; upgrade the runners/)
   }))
 
 it.each([
@@ -51,21 +51,6 @@ it('does not roll a crashing release back to one of 0.5', () =>
       rolledBackTo: null,
       obstacle: expect.stringContaining('no longer supported'),
     })
-  }))
-
-it('warns at a deploy while open runs need a task that only a release of 0.5 has', () =>
-  withRunner(async (platform) => {
-    const model = new Model(platform.cluster)
-    const deployWithoutTask = async () => (await platform.deploy(model.program({ taskVersion: 2 }))).warnings
-    await platform.deploy(model.program())
-    const run = await (await platform.addCaller()).start('approval')
-    expect(await deployWithoutTask()).toEqual([])
-
-    await setLibraryVersion(platform.db, 1, '0.5')
-    expect(await deployWithoutTask()).toEqual([expect.stringMatching(/need approve@1 from release 1, .*export/)])
-
-    await run.terminate()
-    expect(await deployWithoutTask()).toEqual([])
   }))
 
 it('says how to finish the runs whose task is only in a release that the upgraded runner cannot load', () =>

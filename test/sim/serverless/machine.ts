@@ -85,6 +85,8 @@ export class Machine implements Processes {
   readonly migrations = { started: 0, running: 0 }
   /** What the runner measures. By default it cannot tell. */
   idleCores: number | undefined
+  /** Whether another version of Holdfast has been installed over the runner's. */
+  isReplaced = false
   /** What its hosts report about their event loops. */
   utilization = 0
   /** Called before each use of the store by the runner. See `intercept`. */
@@ -108,6 +110,7 @@ export class Machine implements Processes {
       processes: this,
       probe: this.#probe,
       idleCores: () => this.idleCores,
+      isReplaced: () => this.isReplaced,
     }
     this.#db = ports.db
     this.started = retryTransient(

@@ -4,6 +4,7 @@ import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
+import { APP_FORMAT, LIBRARY_VERSION } from '../../../src/common/base/library.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Clock } from '../../../src/common/base/ports.js'
 import { deploy } from '../../../src/platform/deploy/operations.js'
@@ -72,6 +73,8 @@ export class Platform implements MachineWorld {
       apps: this.runnerApps,
       memoryMb: 1_000,
       publicKey: null,
+      libraryVersion: LIBRARY_VERSION,
+      appFormat: APP_FORMAT,
       httpApps: [APP],
       ...options,
     })
@@ -101,7 +104,7 @@ export class Platform implements MachineWorld {
       chunks: chunksNamed(chunkNames(code)),
       sha256: sha256(code),
       bytes,
-      libraryVersion: '1.0.0',
+      libraryVersion: LIBRARY_VERSION,
       author: 'ada',
     }
   }

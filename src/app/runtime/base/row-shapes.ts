@@ -33,12 +33,14 @@ export const isHomeRow = withFields({
   pausedBy: optional((value) => ['operator', 'recovery', 'recovery under load'].includes(value as string)),
   restoredAtMs: optional(isNumber),
   firstGeneration: optional(isCount),
+  format: optional(isCount),
 })
 
 export const isHostRow = withFields({
   address: isString,
   cluster: optional(isString),
   protocols: optional(listOf(isCount)),
+  libraryVersion: optional(isString),
   entityTypes: listOf(withFields({ type: isString, schemaVersion: isCount, indexes: optional(isStrings) })),
   taskIds: isStrings,
   schedules: optional(isStrings),

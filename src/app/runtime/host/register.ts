@@ -78,7 +78,7 @@ export async function registerEntityType(
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
-  // The version of a workflow's type is the format of its runs.
+  // Up to 0.7.0, the version of a workflow's type was the format of its runs.
   if (category === 'workflow' && entry !== undefined && stored.schemaVersion < RUN_FORMAT_MIN) {
     const problem = `the runs of ${type} of the app ${app} have format ${stored.schemaVersion}, which this release can neither read nor delete`
     const advice =

@@ -53,9 +53,9 @@ export class OwnershipChecker {
     return { record }
   }
 
-  /** Rewrites the epoch row, unless the app has been deleted. Resolves after a write that started after this call. */
+  /** Rewrites the epoch row, if this host may still run the app. Resolves after a write that started after this call. */
   readonly announceClaim = coalesced(async () => {
-    const writes = [...this.#directory.whileAppExists, { put: this.#epochKey, value: null }]
+    const writes = [...this.#directory.whileHostable, { put: this.#epochKey, value: null }]
     const put = (tries: number) => this.#ports.db.batch(writes, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
     // Find out whether an operator has paused or resumed the app, which ends the claim. `pauseRecoveredApps` relies on

@@ -2,15 +2,17 @@ import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
+import { APP_FORMAT } from '../../../common/base/library.js'
 import { versionMs } from '../../../common/base/version.js'
 import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
+import type { FormatGuard } from './app-format.js'
 import type { AppIncarnation } from './app-incarnation.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
 import { PauseFollower } from './pause-follower.js'
-import { hostsOfCluster, type Registry, readRegistry, registryChange } from './registry.js'
+import { hostsOfCluster, NO_FORMAT, type Registry, readRegistry, registryChange } from './registry.js'
 
 /** The number of recent samples from which the cluster's time is estimated. */
 const TIME_SAMPLES = 8
@@ -20,7 +22,7 @@ const TIME_SYNC_MS = 60_000
 
 /** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
 export async function readAppRegistry(db: Holdfast, app: string) {
-  const { hosts, entityTypes, indexes } = await readRegistry(db, app)
+  const { format, hosts, entityTypes, indexes } = await readRegistry(db, app)
   const withHeartbeats = hostsOfCluster(hosts, await clusterIdOf(db)).map(
     async ([name, { version: _, taskIds: __, ...row }]) => {
       const heartbeat = await readChecked<HeartbeatRow>(db, keys.heartbeat(app, name), isHeartbeatRow)
@@ -33,7 +35,7 @@ export async function readAppRegistry(db: Holdfast, app: string) {
       ]
     },
   )
-  return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes, indexes }
+  return { format, hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes, indexes }
 }
 
 /**
@@ -52,6 +54,8 @@ export class Directory {
    * Identifies the app as it existed when this host started, as opposed to a later app of that name. Null for a caller.
    */
   incarnation: AppIncarnation | null = null
+  /** Null for a caller. */
+  formatGuard: FormatGuard | null = null
   /** The hosts that are alive. */
   hosts: Registry['hosts'] = new Map()
   /**
@@ -73,7 +77,7 @@ export class Directory {
   #newestMs = 0
   /** The monotonic time of the last sample, or of the last attempt to take one. */
   #sampledMs = Number.POSITIVE_INFINITY
-  #registry: Registry = { hosts: new Map(), entityTypes: new Map(), indexes: new Map(), version: 0 }
+  #registry: Registry = { format: NO_FORMAT, hosts: new Map(), entityTypes: new Map(), indexes: new Map(), version: 0 }
   /** The store version at which this host last registered, or null before its first heartbeat. */
   #registeredAt: number | null = null
   #cluster: string | null = null
@@ -91,8 +95,20 @@ export class Directory {
     this.#onChange = onChange
   }
 
-  /** The conditions that keep a host from writing to an app that has been deleted. */
-  get whileAppExists(): BatchOperation[] {
+  /**
+   * The app's format, which says what this process may store and send. Ask this, and never a peer's version. It may lag,
+   * because an earlier format stays valid. It is never one that this process does not know.
+   */
+  get format(): number {
+    return Math.min(this.#registry.format.number, APP_FORMAT)
+  }
+
+  /** The conditions that stop the writes of a host once its app has been deleted, or has a format that it does not know. */
+  get whileHostable(): BatchOperation[] {
+    return [...this.#whileAppExists, ...(this.formatGuard?.whileKnown ?? [])]
+  }
+
+  get #whileAppExists(): BatchOperation[] {
     return this.incarnation === null ? [] : [this.incarnation.check]
   }
 
@@ -131,23 +147,33 @@ export class Directory {
     // A deployed host whose process was frozen may have been replaced meanwhile, and must not register again then.
     if (this.#registeredAt === null && (await this.#ports.assignment?.isPlanned()) === false) return
     if (this.#hasWithdrawn) return
-    const key = keys.hosts(this.app, name)
     const registration: BatchOperation[] =
       this.#registeredAt === null
-        ? [{ put: key, value: { ...row, cluster: this.#cluster }, codec: 'msgpack' }, registryChange(this.app)]
-        : [{ check: key, ifVersion: this.#registeredAt }]
+        ? this.#registration(name, { ...row, cluster: this.#cluster })
+        : [...this.whileHostable, { check: keys.hosts(this.app, name), ifVersion: this.#registeredAt }]
     try {
       const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
-      const { version } = await this.#ports.db.batch([...this.whileAppExists, ...registration, put])
+      const { version } = await this.#ports.db.batch([...registration, put])
       this.#registeredAt ??= version
       this.#onPublished(name, versionMs(version as Version))
     } catch (error) {
       if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
-      // Either the app was deleted, and this throws, or another host has expired our row, and we register again.
+      // These throw if the app was deleted or finalized. Otherwise another host has expired our row, and we register again.
       await this.incarnation?.expectCurrent()
+      await this.formatGuard?.refresh()
       this.#registeredAt = null
       await this.publish(name, row, heartbeat)
     }
+  }
+
+  /** Finalizing an upgrade checks the marker. So either it sees this host, or this batch sees the new format. */
+  #registration(name: string, row: HostRow): BatchOperation[] {
+    return [
+      ...this.#whileAppExists,
+      ...(this.formatGuard === null ? [] : [this.formatGuard.whileUnchanged]),
+      { put: keys.hosts(this.app, name), value: row, codec: 'msgpack' },
+      registryChange(this.app),
+    ]
   }
 
   /** Removes this host from the registry. */
@@ -156,7 +182,7 @@ export class Directory {
     const rows = [keys.hosts(this.app, name), keys.heartbeat(this.app, name)]
     this.#hasWithdrawn = true
     try {
-      await db.batch([...this.whileAppExists, ...rows.map((key) => ({ delete: key })), registryChange(this.app)], {
+      await db.batch([...this.#whileAppExists, ...rows.map((key) => ({ delete: key })), registryChange(this.app)], {
         timeout,
       })
     } catch (error) {
@@ -220,7 +246,8 @@ export class Directory {
     // Every change of the registry rewrites one marker row, so the scan is needed only if that row has a new version.
     const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
     if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
-    const { hosts, entityTypes, version } = this.#registry
+    const { format, hosts, entityTypes, version } = this.#registry
+    this.formatGuard?.observe(format)
     this.#sampleIfNewer(version)
     const ownHosts = hostsOfCluster(hosts, this.#cluster)
     const workers = ownHosts.filter(([, { silentSinceMs, livenessTimeoutMs }]) => {

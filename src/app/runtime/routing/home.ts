@@ -9,6 +9,7 @@ import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { Holdfast } from '../../../client/types.js'
 import { deployKeys, type HomeRow } from '../../../common/base/app-keys.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
+import { APP_FORMAT } from '../../../common/base/library.js'
 import { keys } from '../../model/entity/rows.js'
 import { isHomeRow, readChecked } from '../base/row-shapes.js'
 import { readRegistry } from './registry.js'
@@ -44,10 +45,13 @@ export async function readHome(db: Holdfast, app: string): Promise<HomeState> {
   return { home, version: entry?.version ?? 0, pause: pauseOf(home, await clusterIdOf(db)) }
 }
 
-/** Adds an app to the list of apps. Only a new app makes this cluster its home, so call this before writing its rows. */
+/**
+ * Adds an app to the list of apps. Only a new app makes this cluster its home, and gets the format of this process. So call
+ * this before writing its rows.
+ */
 export async function registerApp(db: Holdfast, app: string): Promise<void> {
   if (!(await appExists(db, app))) {
-    const home: HomeRow = { cluster: await clusterIdOf(db) }
+    const home: HomeRow = { cluster: await clusterIdOf(db), format: APP_FORMAT }
     await db.put(deployKeys.home(app), home, { codec: 'msgpack', ifAbsent: true }).catch((error: HoldfastError) => {
       if (error.code !== 'CONDITION_FAILED') throw error
     })

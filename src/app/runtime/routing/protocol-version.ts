@@ -5,10 +5,15 @@ import { type HostRow, keys } from '../../model/entity/rows.js'
 import { type Failure, failure, HOST_PROTOCOL_VERSION } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { HOST_EXPIRY_MS } from './failure-detector.js'
-import { hostsOfCluster, readRegistry } from './registry.js'
+import { hostsOfCluster, type Registry, readRegistry } from './registry.js'
 
 export function speaksOurProtocol({ protocols }: HostRow): boolean {
   return protocols.includes(HOST_PROTOCOL_VERSION)
+}
+
+/** Returns a host's version of Holdfast. The last one that did not tell it was 0.6. */
+export function versionOfHost({ libraryVersion = '0.6' }: Pick<HostRow, 'libraryVersion'>): string {
+  return libraryVersion
 }
 
 /** Says why this process cannot use a host, and which of the two must be upgraded. */
@@ -35,18 +40,30 @@ function adviceFor({ isHostOlder }: { isHostOlder: boolean }): string {
  * Throws `FAILED_PRECONDITION` if the app has a running host that this one could not talk to. The two would keep taking
  * shards from each other.
  */
-export async function rejectIncompatibleHosts({ db, clock }: Pick<AppPorts, 'db' | 'clock'>, app: string) {
-  const { hosts } = await readRegistry(db, app)
+export async function rejectIncompatibleHosts(ports: Pick<AppPorts, 'db' | 'clock'>, app: string) {
+  const registry = await readRegistry(ports.db, app)
+  const [incompatible] = await selectRunningHosts(ports, app, registry, (host) => !speaksOurProtocol(host))
+  if (incompatible === undefined) return
+  throw new HoldfastError('FAILED_PRECONDITION', `cannot host the app ${app}: ${describeMismatch(...incompatible)}`)
+}
+
+/** Returns those of the selected hosts that are running. That takes a few seconds, unless none is registered as alive. */
+export async function selectRunningHosts(
+  { db, clock }: Pick<AppPorts, 'db' | 'clock'>,
+  app: string,
+  { hosts }: Registry,
+  isSelected: (host: HostRow) => boolean,
+): Promise<[name: string, host: HostRow][]> {
   const local = hostsOfCluster(hosts, await clusterIdOf(db))
-  const incompatible = local.filter(([, row]) => row.silentSinceMs === null && !speaksOurProtocol(row))
+  const selected = local.filter(([, host]) => host.silentSinceMs === null && isSelected(host))
   // Hosts are marked as expired by other hosts. If all were killed, their rows still look alive. So wait, and see
   // whether the host writes another heartbeat.
-  const rejectIfRunning = async (name: string, row: HostRow) => {
+  const isRunning = async (name: string) => {
     const before = await db.getEntry(keys.heartbeat(app, name))
     await new Promise<void>((resolve) => clock.setTimer(HOST_EXPIRY_MS, resolve))
     const after = await db.getEntry(keys.heartbeat(app, name))
-    if (after === undefined || after.version === before?.version) return
-    throw new HoldfastError('FAILED_PRECONDITION', `cannot host the app ${app}: ${describeMismatch(name, row)}`)
+    return after !== undefined && after.version !== before?.version
   }
-  await Promise.all(incompatible.map(([name, row]) => rejectIfRunning(name, row)))
+  const verdicts = await Promise.all(selected.map(([name]) => isRunning(name)))
+  return selected.filter((_, at) => verdicts[at])
 }

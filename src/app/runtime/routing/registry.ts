@@ -1,8 +1,10 @@
 /**
- * The registry of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites
- * one *marker* row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
+ * The registry of an app has its format, hosts, entity types and indexes. It changes rarely, and every change also
+ * rewrites one *marker* row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import { isCount } from '../../../common/base/checks.js'
+import { FIRST_APP_FORMAT } from '../../../common/base/library.js'
 import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
 import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { type EntityTypeRow, type HostRow, keys, parseRegistryKey } from '../../model/entity/rows.js'
@@ -11,7 +13,17 @@ import { checkedValue, isEntityTypeRow, isHostRow, isIndexCatalog } from '../bas
 /** A host's row with its store version. */
 export type RegisteredHost = HostRow & { readonly version: number }
 
+/** An app's format, and the store version of its row. See `APP_FORMAT`. */
+export interface StoredFormat {
+  readonly number: number
+  readonly version: number
+}
+
+/** Stands for the missing row of an app that only 0.6.0 has hosted. */
+export const NO_FORMAT: StoredFormat = { number: FIRST_APP_FORMAT, version: 0 }
+
 export interface Registry {
+  readonly format: StoredFormat
   /** All registered hosts, including expired ones, ordered by name. */
   readonly hosts: ReadonlyMap<string, RegisteredHost>
   readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
@@ -30,8 +42,9 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
   const hosts = new Map<string, RegisteredHost>()
   const entityTypes = new Map<string, EntityTypeRow>()
   const indexes = new Map<string, IndexCatalog>()
-  // The three tables and the marker are adjacent, with the marker last. Appending 0 makes the span include it.
+  // The four tables and the marker are adjacent, with the marker last. Appending 0 makes the span include it.
   const span = { start: indexKeys.catalog(app), end: [...keys.registryChanged(app), 0] }
+  let format = NO_FORMAT
   let markerVersion = 0
   for await (const entry of db.scan(span)) {
     const { key, version } = entry
@@ -39,10 +52,11 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
     const { table, name } = parseRegistryKey(key)
     if (table === 'hostedIndexes') indexes.set(name, checkedValue(entry, isIndexCatalog))
     if (table === 'hostedTypes') entityTypes.set(name, checkedValue(entry, isEntityTypeRow))
+    if (table === 'hostedVersions' && name === 'format') format = { number: checkedValue(entry, isCount), version }
     if (table === 'hosts') hosts.set(name, { ...checkedValue<HostRow>(entry, isHostRow), version })
     if (table === 'hostsChanged') markerVersion = version
   }
-  return { hosts, entityTypes, indexes, version: markerVersion }
+  return { format, hosts, entityTypes, indexes, version: markerVersion }
 }
 
 /** A host can store any key in the span of the registry, even one that is no tuple. */

@@ -4,10 +4,11 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { isNewerLibrary, LIBRARY_VERSION } from '../../../common/base/library.js'
 import type { Clock } from '../../../common/base/ports.js'
-import { packageRoot, packageVersion } from '../../../common/process/package.js'
+import { packageRoot } from '../../../common/process/package.js'
 import { corruptRelease, decodeIndex } from '../../deploy/file-index.js'
-import { isNewerLibrary, outdatedReleaseProblem } from '../../deploy/library-version.js'
+import { outdatedReleaseProblem } from '../../deploy/library-version.js'
 import { expectPlatform } from '../../deploy/platform.js'
 import type { ReleaseSource } from '../ports.js'
 import { currentPlatform } from './platform.js'
@@ -150,7 +151,7 @@ export class BundleCache {
 function checkLibraryVersion({ libraryVersion }: ReleaseSource): void {
   const outdated = outdatedReleaseProblem(libraryVersion)
   if (outdated !== null) throw new HoldfastError('FAILED_PRECONDITION', outdated)
-  if (!isNewerLibrary(libraryVersion, packageVersion())) return
-  const problem = `it was bundled by Holdfast ${libraryVersion}, but the runner has ${packageVersion()}`
+  if (!isNewerLibrary(libraryVersion, LIBRARY_VERSION)) return
+  const problem = `it was bundled by Holdfast ${libraryVersion}, but the runner has ${LIBRARY_VERSION}`
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade the runners, or deploy with their version`)
 }

@@ -1,5 +1,6 @@
 /** The rules in which the logs of entity types differ, such as whether old commits are deleted. */
 
+import { FIRST_APP_FORMAT } from '../../../../common/base/library.js'
 import type { EntityKey, Snapshot } from '../rows.js'
 import type { Commit, StoredCommit } from './commit.js'
 
@@ -47,12 +48,23 @@ export function markedFormatOf(commit: Commit | StoredCommit): number | undefine
   return 'isOrigin' in commit ? UNMARKED_FORMAT : commit.runFormat
 }
 
+/** Returns the format of a log that starts empty. Up to `FIRST_APP_FORMAT`, its snapshots store that as their version. */
+export function formatOfSnapshot({ runFormat, schemaVersion }: Snapshot): number {
+  return runFormat ?? schemaVersion
+}
+
+/** Returns what a snapshot needs besides its version to record the format of its log. */
+export function laterFormatField(format: number | undefined): Pick<Snapshot, 'runFormat'> {
+  return format !== undefined && format > FIRST_APP_FORMAT ? { runFormat: format } : {}
+}
+
 /** Returns the implicit snapshot that precedes the first commit of a log that starts empty. Null for other commits. */
 export function emptySnapshotBefore(commit: Commit): Snapshot | null {
-  const schemaVersion = markedFormatOf(commit)
-  if (schemaVersion === undefined) return null
+  const format = markedFormatOf(commit)
+  if (format === undefined) return null
   return {
-    schemaVersion,
+    schemaVersion: Math.min(format, FIRST_APP_FORMAT),
+    ...laterFormatField(format),
     state: {},
     timers: [],
     messages: [],

@@ -1,18 +1,31 @@
-import type { LogPolicy } from '../../entity/log/log-policy.js'
-import { expectRunFormat, RUN_FORMAT } from './run-format.js'
+import { FIRST_APP_FORMAT } from '../../../../common/base/library.js'
+import type { EntityDefinition } from '../../entity/definition.js'
+import { formatOfSnapshot, type LogPolicy } from '../../entity/log/log-policy.js'
+import { expectRunFormat } from './run-format.js'
 
 /** A run's log is its history, so it is never trimmed. It is erased at once when the finished run's retention has passed. */
 export const RUN_LOG: LogPolicy = {
   startsEmpty: true,
   markFirst(commit) {
-    commit.runFormat = RUN_FORMAT
+    commit.runFormat = FIRST_APP_FORMAT
   },
-  // In the snapshot of a run, the schema version is the run's format.
-  expectReadable: (key, snapshot) => expectRunFormat(key, snapshot.schemaVersion),
+  expectReadable: (key, snapshot) => expectRunFormat(key, formatOfSnapshot(snapshot)),
   // A run keeps most of the data of its commits, such as results, so its state is about as large as its last snapshot
   // and the commits since.
   estimateStateBytes: ({ snapshotBytes, commitBytes }) => snapshotBytes + commitBytes,
   isTrimmed: false,
   // After a run is erased, a new run with its id starts at revision 1 again.
   reusesRevisions: true,
+}
+
+/** Makes the new runs of a workflow begin in the app's present format. Other types are returned as they are. */
+export function withRunFormat(definition: EntityDefinition, appFormat: () => number): EntityDefinition {
+  if (definition.category !== 'workflow') return definition
+  const log: LogPolicy = {
+    ...RUN_LOG,
+    markFirst(commit) {
+      commit.runFormat = appFormat()
+    },
+  }
+  return { ...definition, log }
 }

@@ -44,9 +44,12 @@ export function fleetOf(workflow: string, registered: Iterable<readonly [string,
   }
 }
 
-/** Identifies a host's code. The hosts of one generation run the same. Any process of the user's own may have new code. */
+/**
+ * Identifies a host's code. The hosts of one generation run the same, if their runners have the same version of the SDK.
+ * Any process of the user's own may have new code.
+ */
 export function codeOf(name: string, host: RegisteredHost | undefined): string {
-  return String(host?.planned?.generation ?? name)
+  return host?.planned === undefined ? name : `${host.planned.generation} ${host.libraryVersion}`
 }
 
 export function openRunsIn({ counts = {} }: Pick<ShardRecord, 'counts'>): number {

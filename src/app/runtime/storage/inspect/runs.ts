@@ -14,6 +14,7 @@ import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { decodeCommit } from '../../../model/entity/log/commit.js'
+import { formatOfSnapshot } from '../../../model/entity/log/log-policy.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, entityName, type Snapshot, shardNumber } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values/values.js'
@@ -124,7 +125,7 @@ export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
 /** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
   const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
-  expectRunFormat(key, tail?.snapshot.schemaVersion)
+  if (tail !== null) expectRunFormat(key, formatOfSnapshot(tail.snapshot))
   const entries: StoredHistoryEvent[] = []
   // Replay the commits: `historyOf` applies each to `replayed.state`, and returns its events. A snapshot is used only
   // to bridge a gap, which exists if retention has already deleted the start of the log.

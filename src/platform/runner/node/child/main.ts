@@ -6,9 +6,11 @@
 import '../../../../app/index.js'
 import { inspect } from 'node:util'
 import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/calls/masking.js'
+import { messageOf } from '../../../../app/model/entity/calls/outcome.js'
 import { currentHandlerScope } from '../../../../app/process/async-context.js'
 import { handlesOneInput, reportInput } from '../../../../app/process/input-report.js'
 import { markReleaseProcess } from '../../../../app/process/release-process.js'
+import { expectInstalled } from '../../../../common/process/package.js'
 import { type FromChild, type LoadRequest, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../protocol.js'
 import { runHost } from './host.js'
 import { LazyHostMetrics } from './lazy-metrics.js'
@@ -58,6 +60,11 @@ function prepareProcess(request: LoadRequest): void {
 }
 
 async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
+  try {
+    expectInstalled(request.runnerVersion)
+  } catch (error) {
+    return send({ kind: 'denied', error: messageOf(error) })
+  }
   prepareProcess(request)
   send({ kind: 'loading' })
   if (request.kind === 'inspect') {

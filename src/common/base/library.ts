@@ -1,0 +1,21 @@
+/** What this copy of Holdfast tells other processes about itself. RELEASING.md says when each number changes. */
+
+/** The version in package.json. It is compiled in, because that file may be replaced while a process runs. */
+export const LIBRARY_VERSION = '0.7.0-dev'
+
+/**
+ * The newest format of apps that this version knows (decision 0117).
+ *
+ * An app's *format* says what its processes may store and send. It stays as it is during a rolling upgrade, until an
+ * operator raises it. So whatever the previous version would refuse, drop or misread must wait for `Directory.format`.
+ */
+export const APP_FORMAT = 8
+
+/** The format of 0.7.0, and of every app that has none stored. */
+export const FIRST_APP_FORMAT = 8
+
+/** Compares two versions of Holdfast by major and minor. A patch release adds nothing that an app could depend on. */
+export function isNewerLibrary(version: string, other: string): boolean {
+  const minor = (text: string) => text.split('.', 2).join('.')
+  return minor(version).localeCompare(minor(other), 'en', { numeric: true }) > 0
+}
