@@ -2,7 +2,8 @@
 # Installs and starts a node and a runner on this machine. See docs/guides/production.md.
 #
 # Run it as root, in a folder that has node-db, host-runner, host-APP, host-saver, secrets.key and backup.key. When run
-# again, it replaces the certificates and the units, keeps the settings and those two keys, and restarts nothing.
+# again, it replaces the certificates and the units, keeps the settings, those two keys and the versions in use, and
+# restarts nothing.
 set -euo pipefail
 umask 022
 
@@ -15,6 +16,7 @@ fail() {
 app=$1
 machines=$2
 templates=$(dirname "$0")
+installation=$(realpath "$templates/../../../../..")
 
 [[ $machines =~ ^[0-9.]+(,[0-9.]+)*$ ]] || fail "expected IPv4 addresses with commas between them, got $machines"
 address=$(grep -Fx -m 1 -f <(hostname -I | tr ' ' '\n') <<<"${machines//,/$'\n'}") ||
@@ -25,10 +27,17 @@ done
 settings=/etc/holdfast-runner/runner.env
 [ ! -e $settings ] || grep -qE "^APP_FLAGS=.*--apps[ =]([^ ]*,)?$app([, ]|$)" $settings ||
   fail "this runner does not run $app; add it to --apps and --http in $settings, run this again, and restart holdfast-runner"
-for program in node holdfast; do
-  path=$(PATH=/usr/local/bin:/usr/bin command -v $program) && [[ ! $(realpath "$path") =~ ^/(home|root)/ ]] ||
-    fail "services cannot run $program from a home folder or a custom PATH; install it under /usr or /usr/local"
+path=$(PATH=/usr/local/bin:/usr/bin command -v node) && [[ ! $(realpath "$path") =~ ^/(home|root)/ ]] ||
+  fail "services cannot run node from a home folder or a custom PATH; install it under /usr or /usr/local"
+[ "$(dirname "$installation")" = "$(realpath -m /opt/holdfast)" ] ||
+  fail "this script is in $installation; install the packages with --global --prefix /opt/holdfast/VERSION, and run that copy"
+
+# Running processes load files from their version's folder, so an upgrade leaves that alone, and moves these links. The
+# nodes of all machines are upgraded before any runner, so each has its own link.
+for service in node runner; do
+  [ -e /opt/holdfast/$service ] || ln -sfn "$(basename "$installation")" /opt/holdfast/$service
 done
+ln -sfn /opt/holdfast/node/bin/holdfast /usr/local/bin/holdfast
 
 # Apps run as the runner's user, who must not be able to read the node's data and certificate.
 for user in holdfast holdfast-runner; do

@@ -27,7 +27,7 @@ async function visitAndPrint(fault: Fault): Promise<Report> {
 
 /** Changes the installed code on all machines, and restarts the runners. */
 async function replaceInPackages({ text, replacement }: { text: string; replacement: string }): Promise<void> {
-  const files = `$(grep -rl '${text}' /usr/local/lib/node_modules/holdfast*/dist)`
+  const files = `$(grep -rl '${text}' /opt/holdfast/runner/lib/node_modules/holdfast*/dist)`
   const script = `sed -i 's/${text}/${replacement}/g' ${files}; systemctl restart holdfast-runner`
   await Promise.all(site.machines.map((machine) => machine.run(script)))
 }
@@ -96,6 +96,20 @@ describe.skipIf(!canBootMachines)(
         }
         const report = await visitAndPrint({ name: 'certificates are renewed', inject: renew })
         expect(report).toMatchObject({ failures: [], violations: [] })
+      })
+
+      it('fails no request while the services move to another folder, as in an upgrade', async () => {
+        const commands = step('Upgrading')
+        const upgrade = async () => {
+          for (const machine of site.machines) await machine.run('cp -a /opt/holdfast/node/. /opt/holdfast/0.8.0')
+          for (const link of ['/opt/holdfast/node', '/opt/holdfast/runner']) {
+            for (const [at, machine] of site.machines.entries())
+              await machine.run(commands.block(link, { '10.0.0.1': `10.0.0.${at + 1}` }))
+          }
+        }
+        const report = await visitAndPrint({ name: 'Holdfast is upgraded', inject: upgrade })
+        expect(report).toMatchObject({ failures: [], violations: [] })
+        expect(await site.machines[0]!.run('pgrep --list-full --full child/main')).toContain('/opt/holdfast/0.8.0/')
       })
 
       it('fails no request while each machine is rebooted in turn', async () => {

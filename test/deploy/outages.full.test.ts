@@ -33,7 +33,7 @@ describe.skipIf(!hasPrometheus)('an alert fires (needs prometheus)', () => {
     runner = await fixture.startRunner()
     location = await fixture.folder()
     const backupAddress = await freeAddress()
-    const [, line = ''] = /^ExecStart=holdfast (.*)/m.exec(readDeployFile('systemd/holdfast-backup-follow.service'))!
+    const [, line = ''] = /^ExecStart=\S+holdfast (.*)/m.exec(readDeployFile('systemd/holdfast-backup-follow.service'))!
     const key = join(await fixture.folder(), 'backup.key')
     await writeFile(key, generateBackupKey())
     const command = line

@@ -12,8 +12,10 @@ const CERTBOT = ['certbot', 'python3-cffi-backend']
 const PACKAGES = ['systemd-sysv', 'dbus', 'haproxy', 'openssh-server', 'curl', 'procps', ...CERTBOT, 'pebble']
 /** The operator's packages and project. */
 export const WORK_FOLDER = '/srv/work'
-/** The one command of the guide that runs on the image, and not on each machine. */
-export const INSTALL_COMMAND = guide('production', '2. Create the keys').command('npm install')
+/** The commands of the guide that run on the image, and not on each machine. */
+export const INSTALL_COMMANDS = ['2. Create the keys', '3. Start the machines'].map((step) =>
+  guide('production', step).command('npm install'),
+)
 
 /** Pebble is the test server of Let's Encrypt. */
 const PEBBLE = {
@@ -55,6 +57,6 @@ export async function buildMachineImage(image: string): Promise<void> {
     npm_config_audit: 'false',
   }
   const terminal = new Terminal({ cwd: work, env: { ...process.env, ...npm }, log: join(work, 'install.log') })
-  await terminal.run(INSTALL_COMMAND)
+  for (const command of INSTALL_COMMANDS) await terminal.run(command.replace('/opt/', `${image}/opt/`))
   await terminal.run(`npm install --prefix shop ${sdk} zod@4`)
 }

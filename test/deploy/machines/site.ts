@@ -20,7 +20,7 @@ import type { AppStatus } from '../../../src/platform/deploy/types.js'
 import { root } from '../../conventions/project.js'
 import { guide } from '../lifecycle/guides.js'
 import { eventually } from './eventually.js'
-import { buildMachineImage, INSTALL_COMMAND, WORK_FOLDER } from './image.js'
+import { buildMachineImage, INSTALL_COMMANDS, WORK_FOLDER } from './image.js'
 import { CHECKOUT, type Machine, Rack } from './rack.js'
 
 /** In the order of their addresses, which start at 10.0.0.1. */
@@ -157,11 +157,11 @@ export class Site {
   }
 
   async #startCluster(): Promise<void> {
-    const alreadyInstalled = { [INSTALL_COMMAND]: '' }
+    const [onOperator, onMachines] = INSTALL_COMMANDS.map((command) => ({ [command]: '' }))
     await this.operator.run(`cd ${WORK_FOLDER}`)
     await this.operator.run(`cp ${CHECKOUT}/${this.#app.files} shop`)
-    await this.operator.run(step('2. Create the keys').block('cert create', alreadyInstalled))
-    const install = step('3. Start the machines').block('install.sh', alreadyInstalled)
+    await this.operator.run(step('2. Create the keys').block('cert create', onOperator))
+    const install = step('3. Start the machines').block('install.sh', onMachines)
     await Promise.all(this.machines.map((machine) => machine.run(install)))
     await this.operator.run(step('4. Deploy the app').block('holdfast init'))
   }

@@ -297,7 +297,7 @@ describe('a key', () => {
   })
 
   it('is used by the commands of the daily systemd unit', async () => {
-    const commands = readDeployFile('systemd/holdfast-backup.service').match(/(?<=^ExecStart=).*/gm)!
+    const commands = readDeployFile('systemd/holdfast-backup.service').match(/(?<=^ExecStart=\S+\/bin\/).*/gm)!
     await shell(['BACKUP_LOCATION=daily', ...commands].join('\n').replaceAll('/etc/holdfast', folder))
     expect(await succeeds(`verify ${folder}/daily --backup-key ${key}`)).toContain('verified 1 backup')
   })
