@@ -156,6 +156,10 @@ const tasks = {
       'retry-storm': { about: 'replies lost between nodes and clients', program: `${BLACK_BOXES}/retry-storm.js` },
       'rolling-restart': { about: 'orderly restarts under load', program: `${BLACK_BOXES}/rolling-restart.js` },
       upgrade: { about: 'a rolling upgrade and rollback under load', program: `${BLACK_BOXES}/upgrade.js` },
+      'rolling-upgrade': {
+        about: 'an upgrade to the next version and back, while apps serve',
+        program: `${BLACK_BOXES}/rolling-upgrade.js`,
+      },
       'upgrade-app': {
         about: 'an upgrade of apps with open work, and of their backups',
         program: `${BLACK_BOXES}/upgrade-app.js`,

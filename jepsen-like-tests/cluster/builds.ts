@@ -38,6 +38,10 @@ export class Build {
   app(): Promise<typeof import('../../src/app/index.js')> {
     return import(pathToFileURL(join(this.root, 'dist/src/app/index.js')).href)
   }
+
+  testing(): Promise<typeof import('../../src/testing/index.js')> {
+    return import(pathToFileURL(join(this.root, 'dist/src/testing/index.js')).href)
+  }
 }
 
 export const THIS_BUILD = new Build('this build', fileURLToPath(new URL('../../..', import.meta.url)))
@@ -99,20 +103,43 @@ export const SHORT_RETENTION: readonly Patch[] = [
   { file: 'src/common/base/limits.ts', text: 'readPinMs: 30_000', replacement: 'readPinMs: 1_000' },
 ]
 
-/** Bundles this checkout's command line tool with some changes. The result has no SDK. */
+/** Copies this build with some changes, whose types are not checked. */
 export async function buildPatched(scope: Scope, patches: readonly Patch[]): Promise<Build> {
   const root = await mkdtemp(join(tmpdir(), 'holdfast-build-'))
   scope.defer(root, () => rm(root, { recursive: true, force: true }))
-  for (const name of ['src', 'cli', 'proto', 'package.json', 'tsconfig.json', 'rolldown.config.js'])
-    await cp(join(THIS_BUILD.root, name), join(root, name), { recursive: true })
+  for (const name of [
+    'src',
+    'cli',
+    'proto',
+    'assets',
+    'dist/src',
+    'package.json',
+    'tsconfig.json',
+    'rolldown.config.js',
+  ])
+    await cp(join(THIS_BUILD.root, name), join(root, name), {
+      recursive: true,
+      filter: (path) => !path.endsWith('.map'),
+    })
   await symlink(join(THIS_BUILD.root, 'node_modules'), join(root, 'node_modules'))
+  await patchBuild(root, patches)
+  return new Build(THIS_BUILD.name, root)
+}
+
+/** Changes the sources of a built checkout, compiles those files, and bundles its command line tool again. */
+export async function patchBuild(root: string, patches: readonly Patch[]): Promise<void> {
+  const { transformSync } = await import('rolldown/utils')
   for (const { file, text, replacement } of patches) {
     const source = await readFile(join(root, file), 'utf8')
     if (!source.includes(text)) throw new Error(`${file} does not contain "${text}"`)
-    await writeFile(join(root, file), source.replace(text, replacement))
+    const patched = source.replace(text, replacement)
+    await writeFile(join(root, file), patched)
+    if (!file.endsWith('.ts')) continue
+    const { code, errors } = transformSync(file, patched, { tsconfig: false })
+    if (errors.length > 0) throw new Error(`${file} does not compile with "${replacement}": ${errors[0]!.message}`)
+    await writeFile(join(root, 'dist', file.replace(/\.ts$/, '.js')), code)
   }
   await run(process.execPath, ['node_modules/rolldown/bin/cli.mjs', '-c'], { cwd: root })
-  return new Build(THIS_BUILD.name, root)
 }
 
 /** Whether this checkout has the same version of each package that `lockFile` needs at run time. That saves an install. */

@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../src/client/index.js'
 import { messageOf } from '../runner/command.js'
-import type { ProcessCluster } from './processes.js'
+import { type NodeProcess, type ProcessCluster, waitUntil } from './processes.js'
 
 const POLL_INTERVAL_MS = 50
 const STATUS_TIMEOUT_MS = 5_000
@@ -75,4 +75,10 @@ export async function differingDigests(db: Holdfast): Promise<string[]> {
       return [`range ${id} at ${applied}: node ${other.node} has digest ${other.digest}, node ${node} has ${digest}`]
     })
   })
+}
+
+/** Waits for a node's /readyz. Throws if the node ends instead. */
+export async function waitUntilReady(node: NodeProcess): Promise<void> {
+  await waitUntil('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
+  if (!node.isUp) throw new Error(`a node ${node.unexpectedExits.at(-1)?.description}`)
 }

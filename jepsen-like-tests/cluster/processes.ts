@@ -53,6 +53,21 @@ export async function runCli(args: readonly string[], build = THIS_BUILD): Promi
   return output
 }
 
+/** Whether a URL answers with 200. Like a Kubernetes probe, this does not verify the certificate. */
+export function answersOk(url: string): Promise<boolean> {
+  const signal = AbortSignal.timeout(2_000)
+  const request = url.startsWith('https:')
+    ? https.get(url, { signal, rejectUnauthorized: false })
+    : http.get(url, { signal })
+  return new Promise((resolve) => {
+    request.on('error', () => resolve(false))
+    request.on('response', (response) => {
+      response.resume()
+      resolve(response.statusCode === 200)
+    })
+  })
+}
+
 /** The addresses of a node, and how to start it inside its network. */
 export interface NodeAddresses {
   /** host:port for clients; `peerListen` and `http` have the same form. */
@@ -188,19 +203,8 @@ export class NodeProcess {
 
   /** The result of /readyz; false if there is no answer. */
   isReady(): Promise<boolean> {
-    const url = `://${this.httpAddress}/readyz`
-    const signal = AbortSignal.timeout(2_000)
-    // Like a Kubernetes probe, this does not verify the node's certificate.
-    const request = this.#options.flags?.includes('--certs')
-      ? https.get(`https${url}`, { signal, rejectUnauthorized: false })
-      : http.get(`http${url}`, { signal })
-    return new Promise((resolve) => {
-      request.on('error', () => resolve(false))
-      request.on('response', (response) => {
-        response.resume()
-        resolve(response.statusCode === 200)
-      })
-    })
+    const scheme = this.#options.flags?.includes('--certs') ? 'https' : 'http'
+    return answersOk(`${scheme}://${this.httpAddress}/readyz`)
   }
 
   /** The last lines of the output. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { App, HandleOptions, Run, RunDescription } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { THIS_BUILD } from '../../cluster/builds.js'
-import { type Environment, TIMEOUT_MS } from './environment.js'
+import { type Environment, TIMEOUT_MS } from '../../cluster/environment.js'
 import type { Installation } from './installation.js'
 
 /** `shop` is deployed to runners, and `site` has self-managed hosts. Both run the same code. */

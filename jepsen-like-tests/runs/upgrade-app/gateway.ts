@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { WebSocket } from 'ws'
 import type { Build } from '../../cluster/builds.js'
+import { TIMEOUT_MS } from '../../cluster/environment.js'
 import { becomes, type Deposit } from './caller.js'
-import { TIMEOUT_MS } from './environment.js'
 
 export async function checkHttp(url: string): Promise<void> {
   const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '[4]' }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Run } from '../../../src/app/index.js'
 import { becomes, type Caller, collect, describeRun } from './caller.js'
-import { SECRET } from './environment.js'
+import { SECRET } from './machine.js'
 
 /** Long enough for the hosts to be replaced, or for a backup to be taken. */
 const DELAY = '15s'

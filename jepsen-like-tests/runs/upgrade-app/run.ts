@@ -5,14 +5,15 @@ import { basename, join } from 'node:path'
 import type { Holdfast } from '../../../src/client/index.js'
 import { freePorts } from '../../../src/common/process/free-ports.js'
 import { type Build, THIS_BUILD } from '../../cluster/builds.js'
-import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../../cluster/health.js'
+import { Environment } from '../../cluster/environment.js'
+import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy, waitUntilReady } from '../../cluster/health.js'
 import { NodeProcess, ProcessCluster, runCli, waitUntil } from '../../cluster/processes.js'
 import type { Scope } from '../../runner/command.js'
 import { APPS, Caller } from './caller.js'
 import { Checks } from './checks.js'
-import { Environment, type Machine, SECRET, stopMachine } from './environment.js'
 import { checkHttp, checkSocket } from './gateway.js'
 import { type Installation, install } from './installation.js'
+import { type Machine, SECRET, startMachine, stopMachine } from './machine.js'
 import { ENTITIES, RUNS } from './open-work.js'
 import {
   checkBucket,
@@ -108,7 +109,7 @@ class AppUpgrade {
     await createUsers(root)
     await root.close()
     this.#root = await environment.connect(this.#setup.new)
-    const machine = await environment.startMachine(old)
+    const machine = await startMachine(environment, old)
     await environment.cli(old, ['env', 'set', 'shop', 'API_KEY', '--secret'], { ...AS_CI, input: SECRET })
     await environment.cli(old, ['deploy', 'app.js', '--app', 'shop'], AS_CI)
     this.#oldCallers = await Caller.ofApps(environment, old)
@@ -158,7 +159,7 @@ class AppUpgrade {
     const environment = this.#environment
     const checks = this.#checks
     checks.begin('upgrading the apps, and extending the backup')
-    const machine = await environment.startMachine(current)
+    const machine = await startMachine(environment, current)
     await checks.run('the runner refuses the unchanged release', () => this.#waitForRefusal())
     await this.#deployNextRelease(environment)
     await checks.run('a rollback to it is refused', () =>
@@ -214,7 +215,7 @@ class AppUpgrade {
     const cluster = await this.#restore(location, name)
     const environment = this.#environmentOf(name, cluster)
     for (const app of APPS) await environment.cli(this.#setup.new, ['app', 'resume', app, '--yes'])
-    return { cluster, environment, machine: await environment.startMachine(this.#setup.new) }
+    return { cluster, environment, machine: await startMachine(environment, this.#setup.new) }
   }
 
   /** Finishes the open work with the new release, checks all that the old one has stored, and stops the machine. */
@@ -288,9 +289,4 @@ class AppUpgrade {
     const { scope, folder, cluster } = this.#setup
     return new Environment({ scope, name, folder, certs: cluster.certs!, endpoints })
   }
-}
-
-async function waitUntilReady(node: NodeProcess): Promise<void> {
-  await waitUntil('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
-  if (!node.isUp) throw new Error(`a node ${node.unexpectedExits.at(-1)?.description}`)
 }

@@ -1,8 +1,8 @@
 // What the old build stores outside of apps, and how the new build checks it.
 import assert from 'node:assert/strict'
 import type { Holdfast } from '../../../src/client/index.js'
+import type { Environment } from '../../cluster/environment.js'
 import { becomes, type Caller, collect } from './caller.js'
-import type { Environment } from './environment.js'
 import type { Installation } from './installation.js'
 
 const PASSWORD = 'correct horse battery'

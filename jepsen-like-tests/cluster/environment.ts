@@ -3,14 +3,13 @@ import { once } from 'node:events'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Holdfast } from '../../../src/client/index.js'
-import { freePorts } from '../../../src/common/process/free-ports.js'
-import { STUCK_AFTER_MS } from '../../cluster/health.js'
-import { waitUntil } from '../../cluster/processes.js'
-import type { Scope } from '../../runner/command.js'
-import type { Installation } from './installation.js'
+import type { Holdfast } from '../../src/client/index.js'
+import type { Scope } from '../runner/command.js'
+import type { Build } from './builds.js'
+import { STUCK_AFTER_MS } from './health.js'
+import { waitUntil } from './processes.js'
+import type { Checkout } from './projects.js'
 
-export const SECRET = 'not-for-logs'
 export const TIMEOUT_MS = 60_000
 
 /** A runner or a self-managed host. */
@@ -29,14 +28,6 @@ export class Service {
     this.#child.kill('SIGTERM')
     await exited
   }
-}
-
-/** What one machine runs of the two apps: a runner of `shop`, and a self-managed host of `site`. */
-export interface Machine {
-  readonly runner: Service
-  readonly host: Service
-  /** The runner's port for `shop`. */
-  readonly url: string
 }
 
 interface EnvironmentOptions {
@@ -59,7 +50,7 @@ export class Environment {
   }
 
   /** Runs the command line tool in the project's folder, and returns its output. */
-  async cli({ build, folder }: Installation, args: readonly string[], { user = 'user-root', input = '' } = {}) {
+  async cli({ build, folder }: Checkout, args: readonly string[], { user = 'user-root', input = '' } = {}) {
     const command = [build.cliPath, ...args, '--timeout', `${TIMEOUT_MS}`]
     const running = promisify(execFile)(process.execPath, command, {
       cwd: folder,
@@ -70,29 +61,24 @@ export class Environment {
     return (await running).stdout
   }
 
-  async connect({ build }: Installation, user = 'user-root', login = {}): Promise<Holdfast> {
+  async connect({ build }: Checkout, user = 'user-root', login = {}): Promise<Holdfast> {
     const { certs, endpoints } = this.#options
     return (await build.sdk()).connect({ endpoints, certs: join(certs, user), timeout: TIMEOUT_MS, ...login })
   }
 
-  async startMachine(installation: Installation): Promise<Machine> {
+  startRunner({ cliPath }: Build, flags: readonly string[]): Promise<Service> {
     const { folder } = this.#options
-    const [port] = await freePorts(1)
     const args = [
-      ...[installation.build.cliPath, 'runner', '--http', `shop=${port}`, '--spares', '0'],
+      ...[cliPath, 'runner', ...flags, '--spares', '0'],
       ...['--app-certs', join(folder, 'apps'), '--secrets-key', join(folder, 'secrets.key')],
       ...['--timeout', `${TIMEOUT_MS}`],
     ]
-    const [runner, host] = await Promise.all([
-      this.#start('runner', args, this.#variables('host-runner')),
-      this.#startHost(installation),
-    ])
-    return { runner, host, url: `http://127.0.0.1:${port}` }
+    return this.#start('runner', args, this.#variables('host-runner'))
   }
 
-  #startHost({ folder, entry }: Installation): Promise<Service> {
-    const variables = { ...this.#variables('host-site'), API_KEY: SECRET }
-    return this.#start('host', [join(folder, 'host.js'), entry], variables)
+  /** Starts a program that hosts the app `site`, and prints `"ready"`. */
+  startHost(args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<Service> {
+    return this.#start('host', args, { ...this.#variables('host-site'), ...variables })
   }
 
   async #start(kind: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Service> {
@@ -113,8 +99,4 @@ export class Environment {
     const { certs, endpoints } = this.#options
     return { ...process.env, HOLDFAST_ENDPOINTS: endpoints.join(), HOLDFAST_CERTS: join(certs, user) }
   }
-}
-
-export async function stopMachine({ runner, host }: Machine): Promise<void> {
-  await Promise.all([runner.stop(), host.stop()])
 }
