@@ -22,7 +22,7 @@ interface Item {
   readonly value: unknown
 }
 
-/** Options of {@link KeyvHoldfast}. */
+/** Options of {@link KeyvHoldfast}. @experimental */
 export interface KeyvHoldfastOptions {
   /**
    * The prefix of the bucket that holds the entries of all namespaces. It must hold nothing else.
@@ -36,6 +36,7 @@ export interface KeyvHoldfastOptions {
  * Stores the entries of one Keyv instance. Keys and values can have any size. The client stays yours to close.
  * While no node accepts connections, `get`, `has` and `set` fail at once.
  *
+ * @experimental
  * @example
  * ```ts
  * const cache = new Keyv({ store: new KeyvHoldfast(db), namespace: 'pages' })

@@ -18,7 +18,11 @@ const StoreLimiter: typeof RateLimiterStoreAbstract = UntypedStoreLimiter
 
 type StoreOptions = ConstructorParameters<typeof RateLimiterStoreAbstract>[0]
 
-/** Options of {@link RateLimiterHoldfast}: those of the library's other stores, with durations in seconds, and these. */
+/**
+ * Options of {@link RateLimiterHoldfast}: those of the library's other stores, with durations in seconds, and these.
+ *
+ * @experimental
+ */
 export interface RateLimiterHoldfastOptions
   extends Omit<StoreOptions, 'storeClient' | 'storeType' | 'dbName' | 'tableName' | 'tableCreated'> {
   /** The client, which stays yours to close. */
@@ -39,6 +43,7 @@ interface Counter {
 /**
  * A fixed-window rate limiter whose counts are exact across processes and failovers. Points are integers.
  *
+ * @experimental
  * @example
  * ```ts
  * const logins = new RateLimiterHoldfast({ storeClient: db, keyPrefix: 'login', points: 5, duration: 60 })

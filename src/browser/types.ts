@@ -38,7 +38,7 @@ export interface ServerConfig {
 
 /** The configuration of a client that has no types, and accepts every name. */
 export interface UntypedConfig {
-  /** Stands for any entity type and any workflow. */
+  /** Stands for any entity type and any workflow. @diagnostic */
   readonly expose: readonly {
     readonly api?:
       | {
@@ -175,6 +175,8 @@ export interface Watchable<Views> {
 /**
  * The live state of an entity. A value with `isReset` may have gone back, as after a crash of the entity's host, so drop
  * any predictions then. Live views have no value before the entity's first tick.
+ *
+ * @experimental
  */
 export interface RemoteLive<Views, Input> extends Watchable<Views> {
   /**
@@ -192,7 +194,7 @@ export interface RemoteLive<Views, Input> extends Watchable<Views> {
 
 /** The methods that every entity of a client has. */
 export interface RemoteEntityMethods<Views, Live = unknown> extends Watchable<Views> {
-  /** The exposed parts of the entity's live state. */
+  /** The exposed parts of the entity's live state. @experimental */
   readonly live: Live
   /** Evaluates a view. The result reflects every command that completed before the query. */
   query<Name extends keyof Views & string>(view: Name, ...args: Arguments<Views[Name]>): Promise<Result<Views[Name]>>

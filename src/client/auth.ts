@@ -81,9 +81,17 @@ export interface AuthApi {
    * @throws HoldfastError `FAILED_PRECONDITION` if a user still has the role.
    */
   deleteRole(name: string): Promise<{ changed: boolean }>
-  /** Exports all users and roles as UTF-8 JSON, including password hashes. Requires the `backup` permission. */
+  /**
+   * Exports all users and roles as UTF-8 JSON, including password hashes. Requires the `backup` permission.
+   *
+   * @experimental
+   */
   dump(): Promise<Uint8Array>
-  /** Replaces all users and roles with the result of `dump`. It revokes all tokens, even if nothing else changes. */
+  /**
+   * Replaces all users and roles with the result of `dump`. It revokes all tokens, even if nothing else changes.
+   *
+   * @experimental
+   */
   load(dump: Uint8Array): Promise<{ changed: boolean }>
 }
 

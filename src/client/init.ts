@@ -12,7 +12,7 @@ import {
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { init } from './grpc/connector.js'
 
-/** Options of {@link initCluster}. */
+/** Options of {@link initCluster}. @experimental */
 export interface InitOptions extends CredentialOptions {
   /**
    * The number of replicas of each range.
@@ -34,7 +34,7 @@ export interface InitOptions extends CredentialOptions {
   readonly timeout?: Duration
 }
 
-/** The cluster that exists after `initCluster`. */
+/** The cluster that exists after `initCluster`. @experimental */
 export interface InitResult {
   /** The cluster id: 32 hex digits. */
   readonly cluster: string
@@ -49,6 +49,7 @@ export interface InitResult {
 /**
  * Bootstraps a cluster from nodes that were started without one.
  *
+ * @experimental
  * @param address - The client address of one of the nodes. Of several (an array, or comma-separated), the first
  * reachable one is used.
  * @throws HoldfastError `UNAVAILABLE` if no node is reachable. `WRONG_CLUSTER` if one of the nodes already belongs to

@@ -6,7 +6,7 @@ import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol
 import { withoutAbsorbed } from '../common/range/absorbed.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
 
-/** A node in the status of a cluster. */
+/** A node in the status of a cluster. @diagnostic */
 export interface NodeReport {
   /** The node id. */
   readonly id: number
@@ -68,7 +68,7 @@ export interface NodeReport {
   readonly uptimeMs: number | null
 }
 
-/** A range, as its newest descriptor describes it. */
+/** A range, as its newest descriptor describes it. @diagnostic */
 export interface RangeInfo {
   /** The range id. Range 1 is the meta range. */
   readonly id: number
@@ -120,7 +120,7 @@ export interface MemberReport {
   readonly role: ReplicaRole
 }
 
-/** A range with the state of its replicas. */
+/** A range with the state of its replicas. @diagnostic */
 export interface RangeReport extends RangeInfo {
   /** The range's current Raft configuration. */
   readonly members: readonly MemberReport[]
@@ -135,7 +135,7 @@ export interface RangeReport extends RangeInfo {
   readonly states: readonly ReplicaReport[]
 }
 
-/** The status of a cluster: the output of `holdfast status --json`. */
+/** The status of a cluster: the output of `holdfast status --json`. @diagnostic */
 export interface ClusterStatus {
   /** The cluster id. */
   readonly cluster: string

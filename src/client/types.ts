@@ -229,7 +229,7 @@ type RequiredKeys<Options> = {
   [Name in keyof Options]-?: Partial<Options> extends Pick<Options, Name> ? never : Name
 }[keyof Options]
 
-/** The settings that {@link ClusterApi.configure} changes. An omitted setting keeps its value. */
+/** The settings that {@link ClusterApi.configure} changes. An omitted setting keeps its value. @experimental */
 export interface ClusterSettings {
   /** The number of voting replicas of each range, from 1 to 7. */
   readonly replicas?: number | undefined
@@ -285,6 +285,8 @@ export interface DrainOptions extends CallOptions {
  *
  * `placement`, `explain`, `configure`, `drain`, `decommission` and `recommission` are served by the allocator on the
  * leader of the meta range. After an election they wait up to three seconds for the new leader to poll the nodes.
+ *
+ * @experimental
  */
 export interface ClusterApi {
   /**
@@ -726,7 +728,7 @@ export interface Holdfast {
    * ```
    */
   election<T = unknown>(key: KeyInput): Election<T>
-  /** Cluster administration: status, ranges, placement and recovery. */
+  /** Cluster administration: status, ranges, placement and recovery. @experimental */
   readonly cluster: ClusterApi
   /** Users, roles and tokens. */
   readonly auth: AuthApi
@@ -735,6 +737,7 @@ export interface Holdfast {
    * normally waits for the cluster until its timeout. With this signal it fails fast, but still waits for an election.
    * Get a new signal for each call.
    *
+   * @experimental
    * @example
    * ```ts
    * const cached = await db.get('prices', { signal: db.outageSignal() }).catch(() => undefined)

@@ -10,7 +10,11 @@ import {
 import { healthyLink } from './simulator/world/network.js'
 import { signedDurationMs } from './simulator/world/virtual-clock.js'
 
-/** A fault for {@link SimulatedCluster.inject}. A node that the fault stops is restarted when the fault ends. */
+/**
+ * A fault for {@link SimulatedCluster.inject}. A node that the fault stops is restarted when the fault ends.
+ *
+ * @experimental
+ */
 export type InjectedFault =
   | {
       /**
@@ -70,7 +74,7 @@ export type InjectedFault =
       readonly loss?: number
     }
 
-/** A fault that starts and ends at given virtual times. See {@link SimulateOptions.faults}. */
+/** A fault that starts and ends at given virtual times. See {@link SimulateOptions.faults}. @experimental */
 export type ScheduledFault = InjectedFault & {
   /** When the fault starts, counted from the start of the first `run`. */
   readonly at: Duration

@@ -44,6 +44,7 @@ export interface SimulateOptions {
   readonly faultDuration?: Duration
   /**
    * The minimum number of recent events that {@link SimulatedCluster.lastEvents} retains.
+   * @diagnostic
    * @defaultValue 200
    */
   readonly keepEvents?: number
@@ -126,6 +127,7 @@ export interface SimulatedCluster {
    * Injects a fault now. Returns a function that ends it, or null if the fault cannot take effect, for example because
    * its target is down.
    *
+   * @experimental
    * @throws HoldfastError `INVALID_ARGUMENT` if the fault is malformed or its target does not exist.
    * @example
    * ```ts
@@ -144,9 +146,9 @@ export interface SimulatedCluster {
    * @throws Error if a check fails or the cluster does not recover within the timeout.
    */
   verify(options?: SimulatedRunOptions): Promise<void>
-  /** A hash of all events so far. The same seed and the same calls give the same hash. */
+  /** A hash of all events so far. The same seed and the same calls give the same hash. @diagnostic */
   readonly hash: string
-  /** The most recent events, one line each, for diagnosing a failed test. */
+  /** The most recent events, one line each, for diagnosing a failed test. @diagnostic */
   readonly lastEvents: readonly string[]
 }
 

@@ -12,6 +12,7 @@ import { expectArgument, expectNoExtraArguments, ONE_VALUE } from '../common/bas
 /**
  * The live state of a `TestEntity`.
  *
+ * @experimental
  * @example
  * ```ts
  * room.connect('ann')

@@ -36,6 +36,7 @@ function extractReport(name: string, module: string): string {
       reportFolder: WORK_FOLDER,
       reportTempFolder: WORK_FOLDER,
       includeForgottenExports: true,
+      tagsToReport: { '@experimental': true, '@diagnostic': true },
     },
     docModel: { enabled: false },
     dtsRollup: { enabled: false },

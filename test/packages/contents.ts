@@ -76,6 +76,13 @@ export function contentsSuite(): void {
       expect(readJson(join(folderOf('holdfast'), 'package.json')).os).toBeUndefined()
     })
 
+    it.each([
+      ['@experimental', 'types.d.ts'],
+      ['@diagnostic', 'status.d.ts'],
+    ])('keeps the mark %s in its declarations', (mark, file) => {
+      expect(readFileSync(join(folderOf('holdfast'), 'dist/src/client', file), 'utf8')).toContain(mark)
+    })
+
     it('installs at most 20 MB', () => {
       const sizes = filesIn(join(sdkOnly.path, 'node_modules')).map((file) => statSync(file).size)
       expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(20_000_000)

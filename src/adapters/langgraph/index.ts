@@ -27,7 +27,7 @@ import { deleteThread, writeCheckpoint, writePending } from './writes.js'
 
 type RunnableConfig = CheckpointTuple['config']
 
-/** Options of {@link HoldfastSaver}. */
+/** Options of {@link HoldfastSaver}. @experimental */
 export interface HoldfastSaverOptions {
   /**
    * The prefix of all threads. It must hold nothing else.
@@ -47,6 +47,7 @@ export interface HoldfastSaverOptions {
  * Stores the threads of LangGraph. It needs no setup, and a state may be far larger than a single value of the store.
  * A checkpoint shares what has not changed with its parent, including the earlier part of a list of messages.
  *
+ * @experimental
  * @example
  * ```ts
  * const checkpointer = new HoldfastSaver(db) // for graph.compile({ checkpointer })

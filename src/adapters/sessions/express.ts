@@ -19,6 +19,7 @@ type Request = Parameters<expressSession.Store['createSession']>[0]
 /**
  * Stores the sessions of express-session. A request that is still running cannot bring back a destroyed session.
  *
+ * @experimental
  * @example
  * ```ts
  * const store = new HoldfastStore(db)

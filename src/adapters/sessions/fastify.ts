@@ -17,6 +17,8 @@ type Session = Parameters<SessionStore['set']>[1]
 /**
  * Stores the sessions of `@fastify/session`, as its `store` option. A request that is still running cannot bring back a
  * destroyed session.
+ *
+ * @experimental
  */
 export class HoldfastStore implements SessionStore {
   readonly #records: SessionRecords

@@ -1,6 +1,6 @@
 import type { Duration, TupleElement } from '../../client/index.js'
 
-/** Options of a session store. */
+/** Options of a session store. @experimental */
 export interface HoldfastStoreOptions {
   /**
    * The prefix of all sessions. It must hold nothing else.

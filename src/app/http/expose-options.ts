@@ -17,7 +17,7 @@ export interface ExposedEntityParts<
   readonly commands?: readonly Command[] | undefined
   /** Served as `GET /type/id/view`. */
   readonly views?: readonly View[] | undefined
-  /** The live views that sockets may watch, and whether named callers may set inputs. */
+  /** The live views that sockets may watch, and whether named callers may set inputs. @experimental */
   readonly live?:
     | { readonly views?: readonly LiveView[] | undefined; readonly input?: HasInput | undefined }
     | undefined

@@ -41,7 +41,7 @@ type ExposeOptions<
 export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWorkflowOptions {
   /** The entity type, workflow or function. */
   readonly definition: Entity | Workflow
-  /** Carries the types of what is exposed, for the browser client. It does not exist at run time. */
+  /** Carries the types of what is exposed, for the browser client. It does not exist at run time. @diagnostic */
   readonly api?: Api
 }
 

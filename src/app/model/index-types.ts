@@ -8,7 +8,7 @@ import type { Duration } from '../../common/base/duration.js'
 export interface IndexStatus {
   /** The name of the index. */
   readonly name: string
-  /** Tells apart the indexes that have had this name. A changed declaration or a rebuild gets a new id. */
+  /** Tells apart the indexes that have had this name. A changed declaration or a rebuild gets a new id. @diagnostic */
   readonly id: number
   /** The fields by which the index is sorted. */
   readonly on: readonly string[]
@@ -16,15 +16,19 @@ export interface IndexStatus {
   readonly include: readonly string[]
   /** Only a `ready` index can be read. A `blocked` build waits for the entities in `blockedBy`. */
   readonly state: 'building' | 'blocked' | 'ready'
-  /** False if the latest release does not declare the index, which is then kept only for a rollback. */
+  /** False if the latest release does not declare the index, which is then kept only for a rollback. @diagnostic */
   readonly isCurrent: boolean
-  /** Whether the entries are being brought up to date with the migrations of a new release. Reads work meanwhile. */
+  /**
+   * Whether the entries are being brought up to date with the migrations of a new release. Reads work meanwhile.
+   *
+   * @diagnostic
+   */
   readonly isRefreshing: boolean
-  /** The number of shards of the entity type. */
+  /** The number of shards of the entity type. @diagnostic */
   readonly shards: number
-  /** The number of shards whose entities are all indexed. */
+  /** The number of shards whose entities are all indexed. @diagnostic */
   readonly readyShards: number
-  /** The number of entities indexed so far in the shards that are not ready yet. */
+  /** The number of entities indexed so far in the shards that are not ready yet. @diagnostic */
   readonly entities: number
   /** The entities that cannot be indexed, at most one for each shard and 100 in all. */
   readonly blockedBy: readonly { readonly id: string; readonly error: string }[]

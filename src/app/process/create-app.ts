@@ -99,6 +99,7 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    * The path or file URL of a module that exports this host's `isolated` tasks, such as
    * `import.meta.resolve('./tasks.js')`. Their subprocesses import it, so it must not start a host itself.
    *
+   * @experimental
    * @defaultValue none, which is an error if a task is isolated
    */
   readonly isolatedModule?: string | undefined

@@ -10,7 +10,11 @@ import { decodeKey, isStoredKey, type KeyInput } from './keys.js'
 // Converts keys to and from JSON without loss, for status reports, error messages and the command line. A stored key is
 // the form that nodes use: a four-byte keyspace id (raw or tuple), followed by the encoded key.
 
-/** A key in JSON: a string, `{"$bytes": base64}`, or an array for a tuple (which may contain `{"$bigint": "12"}`). */
+/**
+ * A key in JSON: a string, `{"$bytes": base64}`, or an array for a tuple (which may contain `{"$bigint": "12"}`).
+ *
+ * @diagnostic
+ */
 export type JsonKey = string | TaggedJson | readonly JsonElement[]
 /** An element of a tuple key in JSON. */
 export type JsonElement = null | boolean | number | string | TaggedJson | readonly JsonElement[]

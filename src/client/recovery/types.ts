@@ -18,7 +18,7 @@ export interface RecoverySpan extends MissingWrites {
   readonly source: { readonly range: number; readonly node: number; readonly isCorrupt: boolean } | null
 }
 
-/** What a recovery would do, or has done. */
+/** What a recovery would do, or has done. @diagnostic */
 export interface RecoveryPlan {
   /** The ids of the nodes that are declared permanently lost. */
   readonly lost: readonly number[]
@@ -26,7 +26,7 @@ export interface RecoveryPlan {
   readonly spans: readonly RecoverySpan[]
 }
 
-/** The permanent record of a recovery. A recovery that was interrupted and repeated has several. */
+/** The permanent record of a recovery. A recovery that was interrupted and repeated has several. @diagnostic */
 export interface RecoveryReport {
   /** Milliseconds since the epoch, by the clock of the client that ran it. */
   readonly timestamp: number

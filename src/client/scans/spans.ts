@@ -34,6 +34,7 @@ export interface SpanOptions {
    * Also returns the internal rows of apps (entities, workflow runs and consumers), whose keys begin with the reserved
    * key group `['$app', …]`. Bounds that select only such rows imply this option.
    *
+   * @diagnostic
    * @defaultValue false
    */
   readonly includeInternal?: boolean | undefined

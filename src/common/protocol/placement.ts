@@ -56,6 +56,8 @@ export interface PlacementOperation {
 /**
  * The distribution of replicas and leaderships, and the allocator's operations to improve it. Sizes and loads are a few
  * seconds old.
+ *
+ * @diagnostic
  */
 export interface PlacementReport {
   /** The id of the node that runs the allocator, which is the leader of the meta range. */

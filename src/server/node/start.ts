@@ -38,7 +38,7 @@ import { killOnFatal, newIncarnationId, realClock } from './real-ports.js'
 import { RejectionHandler } from './rejection-handler.js'
 import { openSecurity } from './security.js'
 
-/** Options of `startNode`. Most correspond to flags of `holdfast start`. */
+/** Options of `startNode`. Most correspond to flags of `holdfast start`. @experimental */
 export interface NodeOptions {
   /** The node's data directory. It is created with mode 0700 if it does not exist. */
   readonly dataDir: string
@@ -134,7 +134,7 @@ export interface NodeOptions {
   readonly fatal?: Fatal
 }
 
-/** A node that runs in this process, as returned by `startNode`. */
+/** A node that runs in this process, as returned by `startNode`. @experimental */
 export interface RunningNode {
   /** The advertised host:port for clients. */
   readonly clientAddress: string
@@ -196,6 +196,7 @@ interface Addresses {
  * Starts a node in this process, like `holdfast start`. The node serves requests once it belongs to a cluster, either
  * through `initCluster` or by joining one. If the start fails, nothing is left open.
  *
+ * @experimental
  * @throws HoldfastError INVALID_ARGUMENT if an option is invalid, or for an unprotected listener outside loopback;
  * FAILED_PRECONDITION if the data directory is in use, is unusable or may be a copy; PERMISSION_DENIED if it belongs to
  * another user; WRONG_CLUSTER if `join` and the data directory belong to different clusters; DISK_FULL.

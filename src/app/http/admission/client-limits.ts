@@ -19,12 +19,14 @@ export interface ClientQuota {
   readonly watches?: number | undefined
   /**
    * The ticks per second of all live entities that are watched. An entity counts once, until it has stopped ticking.
+   * @experimental
    * @defaultValue 400 per caller, and 5,000 per address. At the default `interval`, that is 20 and 250 entities.
    */
   readonly ticksPerSecond?: number | undefined
   /**
    * The different arguments with which the views of one entity are watched. A view per caller counts for each caller.
    * It also limits the different lengths at which one list is watched.
+   * @experimental
    * @defaultValue 300 per caller, and 1,200 per address
    */
   readonly feedsPerEntity?: number | undefined
@@ -35,11 +37,13 @@ export interface ClientQuota {
   readonly callsPerSecond?: number | undefined
   /**
    * The CPU time of commands and views on each host of entities, in milliseconds, with bursts of ten seconds' worth.
+   * @experimental
    * @defaultValue 100 per caller, and 400 per address
    */
   readonly cpuMsPerSecond?: number | undefined
   /**
    * The memory of open requests, the values of event streams, and unsent responses, in MiB.
+   * @experimental
    * @defaultValue an eighth of the server's budget per caller, and half of it per address
    */
   readonly memoryMb?: number | undefined

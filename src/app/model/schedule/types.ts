@@ -51,7 +51,11 @@ export interface Schedule
   readonly workflow: string
   /** The input of every run. Without it, each run gets its {@link Occurrence}. */
   readonly input?: unknown
-  /** The version of the workflow that `input` was made for, and that its runs use. Without it, they use the newest. */
+  /**
+   * The version of the workflow that `input` was made for, and that its runs use. Without it, they use the newest.
+   *
+   * @diagnostic
+   */
   readonly version?: number
 }
 
@@ -69,19 +73,19 @@ export interface ScheduleStatus extends Schedule {
   readonly isPaused: boolean
   /** The time of the next occurrence, or null while it is paused. */
   readonly nextAt: number | null
-  /** How many runs it has started, including triggered ones. */
+  /** How many runs it has started, including triggered ones. @diagnostic */
   readonly started: number
-  /** How many occurrences it has skipped. */
+  /** How many occurrences it has skipped. @diagnostic */
   readonly skipped: number
-  /** How many of its runs have ended without completing, or were refused by their workflow. */
+  /** How many of its runs have ended without completing, or were refused by their workflow. @diagnostic */
   readonly failed: number
-  /** Its open runs, oldest first. */
+  /** Its open runs, oldest first. @diagnostic */
   readonly running: readonly ScheduledRun[]
-  /** The times of the occurrences that wait for an open run to end. */
+  /** The times of the occurrences that wait for an open run to end. @diagnostic */
   readonly queued: readonly number[]
   /** The run that ended last. */
   readonly lastRun: (ScheduledRun & { readonly status: RunStatus; readonly error?: string }) | null
-  /** When it last skipped an occurrence, and why. */
+  /** When it last skipped an occurrence, and why. @diagnostic */
   readonly lastSkip: { readonly timestamp: number; readonly reason: string } | null
 }
 

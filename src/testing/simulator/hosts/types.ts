@@ -40,7 +40,7 @@ export type PartitionedFrom = 'everything' | 'nodes' | 'apps' | 'hosts' | 'calle
 export interface SimulatedHost extends App {
   /** The store client of the host's current process. */
   readonly db: Holdfast
-  /** Everything that the host has logged across restarts, oldest first, as lines such as `'warn: text'`. */
+  /** Everything that the host has logged across restarts, oldest first, as lines such as `'warn: text'`. @diagnostic */
   readonly logs: readonly string[]
   /** Kills the host's process, like `kill -9`. */
   crash(): void

@@ -7,6 +7,7 @@ const TWO_32 = 0x1_0000_0000
  * (Chris Doty-Humphrey), which has 128 bits of state and passes PractRand and BigCrush. The seed is hashed with
  * MurmurHash3's mixing steps.
  *
+ * @experimental
  * @example
  * ```ts
  * const random = new SeededRandom(seed)

@@ -66,7 +66,7 @@ export interface EntityIndex<S> {
 
 /** The part of an entity type that tells the compiler about its indexes `X`. */
 export interface Indexed<X = unknown> {
-  /** Carries the declarations for the compiler. It is undefined at run time. */
+  /** Carries the declarations for the compiler. It is undefined at run time. @diagnostic */
   readonly indexTypes?: X
 }
 

@@ -103,7 +103,10 @@ export interface StepBuilder<Signals = AnySignals> {
    * An `fn` with an `input` schema is refused. Start it with `child`, which parses its input.
    */
   run<Args extends readonly unknown[], Result>(
-    task: Task<Args, Result> & { readonly parsedTypes?: { readonly hasInputSchema: false } },
+    task: Task<Args, Result> & {
+      /** @diagnostic */
+      readonly parsedTypes?: { readonly hasInputSchema: false }
+    },
     ...inputs: NoInfer<TaskInputs<Args>>
   ): Ref<Result>
   /**
@@ -162,6 +165,8 @@ export interface GraphBuilder<Signals = AnySignals> extends StepBuilder<Signals>
    * Adds a *restart input*, with which an operator can run one task again with a new value, for example a corrected
    * address. Pass it to exactly one task, which at first gets undefined. `run.restart(name, { value })` sets it, and
    * runs that task and all steps that depend on it again.
+   *
+   * @experimental
    */
   restartInput<T>(name: string): Ref<T | undefined>
   /**

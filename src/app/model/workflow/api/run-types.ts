@@ -148,6 +148,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * Without `step`, a run that has failed, or was cancelled or terminated, is replaced by a new one with the same id and
    * input. That needs `force` unless all its work was undone.
    *
+   * @experimental
    * @example
    * ```ts
    * await app.getRun('checkout', 'o-1').restart('price')
@@ -158,7 +159,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * `step` would be repeated, or any work of a diverged run. `TOO_MANY_RESTARTS` after ten restarts in one round.
    */
   restart(step?: string, options?: RestartRunOptions): Promise<void>
-  /** Restarts the run without naming a step, as in `run.restart({ force: true })`. */
+  /** Restarts the run without naming a step, as in `run.restart({ force: true })`. @experimental */
   restart(options: Pick<RestartRunOptions, 'force'>): Promise<void>
   /**
    * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
@@ -204,7 +205,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   delete(): Promise<boolean>
   /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
   describe(): Promise<RunDescription>
-  /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
+  /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. @diagnostic */
   history(): Promise<HistoryEvent[]>
   /**
    * Returns the turns of a workflow function's current round. Reads the store directly, so no host is needed.
@@ -329,7 +330,7 @@ export interface RunFilter {
   readonly limit?: number | undefined
 }
 
-/** A patch of a workflow function, and how many open runs keep it from being retired. */
+/** A patch of a workflow function, and how many open runs keep it from being retired. @experimental */
 export interface PatchStatus {
   /** The name that the code passes to `ctx.patched`. */
   readonly name: string
@@ -347,25 +348,45 @@ export interface PatchStatus {
  * each deploy or rollback, and whenever one of your own hosts starts or stops. For a graph, all counts are 0.
  */
 export interface RunCodeCounts {
-  /** The runs that the code cannot replay, or for which it lacks a patch. They go on by themselves once that is fixed. */
+  /**
+   * The runs that the code cannot replay, or for which it lacks a patch. They go on by themselves once that is fixed.
+   *
+   * @diagnostic
+   */
   readonly diverged: number
-  /** The runs that have yet to be replayed. Until this is 0, `diverged` and the counts of patches may be too low. */
+  /**
+   * The runs that have yet to be replayed. Until this is 0, `diverged` and the counts of patches may be too low.
+   *
+   * @diagnostic
+   */
   readonly unchecked: number
-  /** The runs that were not replayed, because no host had their version. The counts of patches may be too low by these. */
+  /**
+   * The runs that were not replayed, because no host had their version. The counts of patches may be too low by these.
+   *
+   * @diagnostic
+   */
   readonly notHosted: number
-  /** The runs that use another `version` of the function than new runs do. `requiredTasks` says which. */
+  /** The runs that use another `version` of the function than new runs do. `requiredTasks` says which. @diagnostic */
   readonly onOldVersion: number
-  /** The runs in whose current round some call of `ctx.patched` has returned false. */
+  /** The runs in whose current round some call of `ctx.patched` has returned false. @diagnostic */
   readonly onOldPatch: number
-  /** Those runs by the name of the patch. No run that was replayed needs the old branch of any other. */
+  /** Those runs by the name of the patch. No run that was replayed needs the old branch of any other. @diagnostic */
   readonly byOldPatch: Readonly<Record<string, number>>
-  /** The patches that the code has named in the last replay of the open runs, by name. Those runs need no other. */
+  /**
+   * The patches that the code has named in the last replay of the open runs, by name. Those runs need no other.
+   *
+   * @experimental
+   */
   readonly patches: readonly PatchStatus[]
 }
 
 /** The number of a workflow's runs in each status. */
 export interface RunCounts extends Readonly<Record<RunStatus, number>>, RunCodeCounts {
-  /** For each task, as `name@version`, the number of running or stuck runs that have it among their steps. */
+  /**
+   * For each task, as `name@version`, the number of running or stuck runs that have it among their steps.
+   *
+   * @diagnostic
+   */
   readonly requiredTasks: Readonly<Record<string, number>>
 }
 
@@ -394,6 +415,7 @@ export interface RunList extends AsyncIterable<RunSummary> {
    * Calls {@link Run.restart} for all matching runs. Ended runs match only if the filter names their status. Returns
    * their number, and throws like `retry`.
    *
+   * @experimental
    * @example
    * ```ts
    * await app.listRuns({ workflow: 'order', diverged: true }).restart('charge')

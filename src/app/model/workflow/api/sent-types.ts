@@ -30,7 +30,7 @@ export interface AcceptedValues<Input, Signals> extends AcceptedInput<Input> {
  * `InputSchema` is the type of the option `input`, and `unknown` without one.
  */
 export interface WithParsedTypes<Input = unknown, Signals = unknown, InputSchema = unknown> {
-  /** Carries the types for the compiler. It does not exist at run time. */
+  /** Carries the types for the compiler. It does not exist at run time. @diagnostic */
   readonly parsedTypes?: {
     readonly input: Input
     readonly signals: Signals

@@ -105,11 +105,13 @@ export interface TaskOptions {
   /**
    * Runs each attempt in a reusable subprocess, which is killed at `timeout` or `memoryMb`. Use it for code that is
    * CPU-bound or may crash. A self-managed host needs `isolatedModule`; `simulate()` runs the task in process.
+   * @experimental
    * @defaultValue false
    */
   readonly isolated?: boolean
   /**
    * The limit on the resident memory of each subprocess of an isolated task, in MiB. At least 128.
+   * @experimental
    * @defaultValue 512
    */
   readonly memoryMb?: number
