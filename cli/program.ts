@@ -3,6 +3,7 @@ import { packageVersion } from '../src/common/process/package.js'
 import type { Context } from './context.js'
 import { EXIT_SUCCESS, EXIT_USAGE } from './output/exit-codes.js'
 import { connectionOptionsLast } from './output/help.js'
+import { showLevels } from './stability.js'
 import { TOP_LEVEL_COMMANDS } from './top-level.js'
 
 const GENERAL_HELP = `
@@ -14,7 +15,10 @@ Sizes       Bytes, or a number with a unit: 256B, 4KiB, 64MiB, 1GiB.
 TLS         Pass --certs or set HOLDFAST_CERTS. Without a client certificate, also set
             HOLDFAST_USER and HOLDFAST_PASSWORD, or HOLDFAST_TOKEN.
 Exit codes  0 success, 1 not found or condition failed, 2 usage error, 3 unavailable or timed out,
-            4 outcome unknown, 5 rejected.`
+            4 outcome unknown, 5 rejected.
+Stability   Scripts can rely on commands and flags without a mark. An [experimental] one may change
+            after a release that warns of it, and a [diagnostic] one in any release. Tables are for
+            people, so parse --json instead. See docs/reference/stability.md.`
 
 /** Runs a command line, given without the paths of Node.js and the script, and returns its exit code. Never rejects. */
 export async function runCli(argv: readonly string[], context: Context): Promise<number> {
@@ -51,6 +55,7 @@ export async function createProgram(context: Context, argv?: readonly string[]):
   }
   const isNamedLoaded = program.commands.some((command) => command.name() === named)
   if (!isNamedLoaded) await addCompletion(program.commandsGroup('Tools:').helpCommand(true))
+  showLevels(program)
   configureTree(program, context)
   return program
 }

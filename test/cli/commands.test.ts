@@ -288,6 +288,13 @@ describe('cluster commands', () => {
     expect((await cli.run(['range', 'list', '--json'])).json).toEqual([(await cli.cluster.status()).ranges])
   })
 
+  it('node list --json has the fields that are promised to scripts', async () => {
+    const node = { id: expect.any(Number), address: expect.any(String), up: true }
+    expect((await cli.run(['node', 'list', '--json'])).json).toEqual([
+      expect.arrayContaining([expect.objectContaining(node)]),
+    ])
+  })
+
   it('status says in one line what is wrong', async () => {
     cli.cluster.nodes = [...cli.cluster.nodes, { ...cli.cluster.nodes[0]!, id: 2, up: false }]
     cli.cluster.leader = null

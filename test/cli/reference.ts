@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { CONNECTION_OPTIONS } from '../../cli/output/help.js'
+import { levelOf } from '../../cli/stability.js'
 
 const HELP_WIDTH = 110
 const CONNECTION_SECTION = new RegExp(`${CONNECTION_OPTIONS}\n(  .*\n)+`)
@@ -31,8 +32,10 @@ export function helpOf(command: Command): string {
 export function renderReference(program: Command): string {
   const fenced = (text: string) => `\`\`\`text\n${text.trimEnd()}\n\`\`\``
   const link = (command: Command) => `[${command.name()}](#${pathOf(command).replaceAll(' ', '-')})`
+  const markedLink = (command: Command) =>
+    levelOf(command) === levelOf(command.parent!) ? link(command) : `${link(command)} (${levelOf(command)})`
   const index = subcommandsOf(program).map(
-    (each) => `| ${link(each)} | ${each.description()} | ${each.commands.map(link).join(', ')} |`,
+    (each) => `| ${link(each)} | ${each.description()} | ${each.commands.map(markedLink).join(', ')} |`,
   )
   const connectionOptions = CONNECTION_SECTION.exec(helpOf(program.commands.find((each) => each.name() === 'get')!))![0]
   const sections = descendantsOf(program).flatMap((command) => [
@@ -52,7 +55,7 @@ export function renderReference(program: Command): string {
   const blocks = [
     '# Command line reference',
     '<!-- Generated from the help texts in cli/ by test/cli/documentation.test.ts. Do not edit. -->',
-    'This page contains the `--help` output of every command.',
+    'This page contains the `--help` output of every command. Commands and flags without a mark are [stable](stability.md).',
     ['| command | purpose | subcommands |', '|---|---|---|', ...index].join('\n'),
     '## Conventions',
     fenced(generalHelp.slice(generalHelp.lastIndexOf('\nKeys ') + 1)),

@@ -23,6 +23,7 @@ const checksFor = (updatesApi, tarballs) => [
   { name: 'unused files, exports, packages', script: 'knip/bin/knip.js', args: [] },
   ...tarballs.flatMap(packageChecks),
   { name: 'public API', script: '../dist/test/conventions/api-report.js', args: updatesApi ? ['--update'] : [] },
+  { name: 'stable names', script: '../dist/test/conventions/stable/main.js', args: updatesApi ? ['--update'] : [] },
   { name: 'docstrings of the public API', script: 'typedoc/bin/typedoc', args: ['--emit', 'none'] },
 ]
 
