@@ -1,7 +1,11 @@
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/client/index.js'
+import { formatDuration } from '../src/common/base/duration.js'
 import { HoldfastError } from '../src/common/base/errors.js'
 import { type ClusterOptions, credentialsOf, endpointsOf } from './input/arguments.js'
 import type { Terminal } from './output/terminal.js'
+
+/** By this time, a first attempt to connect has either succeeded or failed. */
+const SLOW_CONNECT_MS = 3_000
 
 /** Everything that a command uses from the outside world. Tests pass fakes. */
 export interface Context {
@@ -18,11 +22,14 @@ export async function withCluster<T>(
   options: ClusterOptions,
   action: (db: Holdfast) => Promise<T>,
 ): Promise<T> {
-  const db = await context.connect({
-    endpoints: endpointsOf(options, context.terminal.env),
-    timeout: options.timeout,
-    ...credentialsOf(options, context.terminal.env),
-  })
+  const { terminal } = context
+  const { timeout } = options
+  const endpoints = endpointsOf(options, terminal.env)
+  const credentials = credentialsOf(options, terminal.env)
+  const waiting = `waiting up to ${formatDuration(timeout)} for a node of an initialized cluster at ${endpoints.join(', ')}\n`
+  // With --json, standard error has only the error, which scripts parse.
+  const timer = options.json ? undefined : setTimeout(() => terminal.note(waiting), SLOW_CONNECT_MS)
+  const db = await context.connect({ endpoints, timeout, ...credentials }).finally(() => clearTimeout(timer))
   try {
     return await action(db)
   } finally {

@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import type { Command } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -10,8 +9,10 @@ import { serveConsole } from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { address, type ClusterOptions } from '../input/arguments.js'
+import { interruptible } from '../interrupt.js'
 import { processLogger } from '../node/logging.js'
 import { writeLine } from '../output/terminal.js'
+import { serveUntilStopped } from '../serve.js'
 
 export function consoleCommand(context: Context): Command {
   return clusterCommand('console', {
@@ -25,10 +26,10 @@ password and has only their own permissions. Listening outside loopback requires
     .action((options: ClusterOptions & { listen: string }) =>
       withCluster(context, options, async (db) => {
         const { url, close } = await serveConsole(db, options.listen, consoleSecurity(db, context))
-        const stopped = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
-        await writeLine(context.terminal, `The console is at ${url}`)
-        await stopped
-        close()
+        await interruptible(async (stop) => {
+          await writeLine(context.terminal, `The console is at ${url}`)
+          await serveUntilStopped(db, stop)
+        }).finally(close)
       }),
     )
 }

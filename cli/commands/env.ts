@@ -8,8 +8,8 @@ import type { EnvValue } from '../../src/platform/deploy/rows.js'
 import { NewSecretCheck } from '../../src/platform/deploy/secret-search.js'
 import { encryptSecret, generateSecretsKey } from '../../src/platform/deploy/secrets.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
-import { readRunners } from '../../src/platform/deploy/status.js'
 import type { DeployContext } from '../../src/platform/deploy/types.js'
+import { waitForRunners } from '../../src/platform/deploy/waiting.js'
 import { describeGuessable, isGuessable } from '../../src/platform/runner/node/secret-parts.js'
 import { printWarnings, withDeployment } from '../admin/deployments.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
@@ -56,8 +56,8 @@ function setCommand(context: Context): Command {
     summary: "set variables, and replace the app's hosts",
     details: `
 Variables belong to the app, so they can be set before the first deploy, and survive a rollback. A
-secret is encrypted to the --secrets-key of the app's runners, one of which must be running. It is
-refused if one of the app's stored releases contains it.`,
+secret is encrypted to the --secrets-key of the app's runners, so the command waits for one to
+start. A secret is refused if one of the app's stored releases contains it.`,
     examples: ['holdfast env set shop CURRENCY=EUR REGION=eu', 'holdfast env set shop API_KEY --secret < key.txt'],
   })
     .addArgument(appArgument())
@@ -173,12 +173,9 @@ async function readSecret(terminal: Terminal): Promise<string> {
 }
 
 /** Any runner of the app may have to decrypt the secret, so all of them must have the same key. */
-async function publicKeyOf({ db, clock, app }: DeployContext): Promise<string> {
-  const runners = await readRunners(db, app, clock.wallMs())
-  if (runners.length === 0) {
-    const advice = 'start one with `holdfast runner --secrets-key FILE`'
-    throw new HoldfastError('UNAVAILABLE', `${app} has no runner to whose key the secret could be encrypted; ${advice}`)
-  }
+async function publicKeyOf(deployment: DeployContext): Promise<string> {
+  const { app } = deployment
+  const runners = await waitForRunners(deployment)
   const [key, ...others] = new Set(runners.map(({ publicKey }) => publicKey))
   if (key && others.length === 0) return key
   const problem = `the runners of ${app} (${runners.map(({ name }) => name).join(', ')}) do not share a key`

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
+import { formatDuration } from '../../src/common/base/duration.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { clusterCommand } from '../command.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
@@ -9,8 +11,9 @@ import { type ClusterOptions, credentialsOf, endpointsOf, integer } from '../inp
 import { parseKey, splitKeyList } from '../input/keys.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
-const SERVING_MS_MAX = 5_000
 const POLL_MS = 100
+const RETRY_MS = 500
+const NOTE_INTERVAL_MS = 10_000
 const INIT_TIMEOUT_MS = 30_000
 
 interface InitCommandOptions extends ClusterOptions {
@@ -22,7 +25,8 @@ export function initCommand(context: Context): Command {
   return clusterCommand('init', {
     details: `
 Contacts the first reachable node, which finds the others through the peer addresses in its --join
-setting.`,
+setting. Waits up to --timeout for all of them to start. If the cluster exists already, the command
+changes nothing and succeeds.`,
     examples: [
       'holdfast init -e 127.0.0.1:7400',
       'holdfast init -e 10.0.0.1:7400 --replicas 3 --split-at g,n,t',
@@ -41,22 +45,41 @@ setting.`,
       (text, previous: readonly string[] = []) => [...previous, ...splitKeyList(text)],
     )
     .action(async (options: InitCommandOptions) => {
-      const result = await context.initCluster(endpointsOf(options, context.terminal.env), {
-        ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
-        ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
-        timeout: options.timeout,
-        ...credentialsOf(options, context.terminal.env),
-      })
-      const shortTimeout = { ...options, timeout: Math.min(options.timeout, SERVING_MS_MAX) }
+      const result = await initOnceStarted(context, options)
       if (result.created)
-        await ignoreUnavailable(() =>
-          withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.timeout)),
-        )
+        await ignoreUnavailable(() => withCluster(context, options, (db) => waitUntilServing(db, options.timeout)))
       if (options.json) await writeJson(context.terminal, result)
       else await writeLine(context.terminal, `cluster ${result.cluster} with ${pluralize(result.nodes.length, 'node')}`)
       const note = warningFor(result, options)
       if (note !== null) context.terminal.note(`${note}\n`)
     })
+}
+
+/** Repeats the request while nodes are missing. `UNAVAILABLE` means that it had no effect, so any node may get the next. */
+async function initOnceStarted({ initCluster, terminal }: Context, options: InitCommandOptions): Promise<InitResult> {
+  const { replicas, splitAt, timeout } = options
+  const endpoints = endpointsOf(options, terminal.env)
+  const initOptions = {
+    ...(replicas === undefined ? {} : { replicas }),
+    ...(splitAt === undefined ? {} : { splitAt: splitAt.map((key) => parseKey(key)) }),
+    timeout,
+    ...credentialsOf(options, terminal.env),
+  }
+  const untilMs = performance.now() + timeout
+  let nextNoteMs = 0
+  for (;;) {
+    try {
+      return await initCluster(endpoints, initOptions)
+    } catch (error) {
+      const nowMs = performance.now()
+      if (!(error instanceof HoldfastError) || error.code !== 'UNAVAILABLE' || nowMs + RETRY_MS > untilMs) throw error
+      if (nowMs >= nextNoteMs && !options.json) {
+        terminal.note(`waiting up to ${formatDuration(timeout)} for the nodes to start: ${error.message}\n`)
+        nextNoteMs = nowMs + NOTE_INTERVAL_MS
+      }
+    }
+    await sleep(RETRY_MS)
+  }
 }
 
 /**

@@ -1,7 +1,9 @@
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
+import { totalmem } from 'node:os'
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { Logger } from '../../src/common/base/ports.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
 import { formatPortRange, type PortRange } from '../../src/common/process/port-range.js'
 import { SecretsKey } from '../../src/platform/deploy/secrets.js'
@@ -12,21 +14,12 @@ import {
   startRunnerService,
 } from '../../src/platform/runner/node/service.js'
 import { clusterCommand } from '../command.js'
-import type { Context } from '../context.js'
+import { type Context, withCluster } from '../context.js'
 import { appName, existingFolder, httpOption } from '../input/apps.js'
-import {
-  address,
-  type ClusterOptions,
-  commaList,
-  credentialsOf,
-  duration,
-  endpointsOf,
-  integer,
-  size,
-  splitAddress,
-} from '../input/arguments.js'
+import { address, type ClusterOptions, commaList, duration, integer, size, splitAddress } from '../input/arguments.js'
 import { interruptible } from '../interrupt.js'
 import { processLogger } from '../node/logging.js'
+import { serveUntilStopped } from '../serve.js'
 
 const MIB = 2 ** 20
 
@@ -80,7 +73,7 @@ hands its apps and connections over to other runners. If it is killed, its hosts
       'the key from "holdfast env create-key"',
       (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
     )
-    .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics, and /readyz', (text) =>
+    .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics, and /livez and /readyz', (text) =>
       splitAddress(address(text)),
     )
     .addOption(
@@ -92,13 +85,12 @@ hands its apps and connections over to other runners. If it is killed, its hosts
     .action((flags: RunnerFlags) => interruptible((stop) => runRunner(context, flags, stop)))
 }
 
-async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerFlags, stop: AbortSignal) {
+async function runRunner(context: Context, flags: RunnerFlags, stop: AbortSignal): Promise<void> {
   // Apps keep the output busy, so a synchronous write could land in the middle of one of their lines.
   const logger = processLogger('info', { writesErrorsAtOnce: false })
-  const db = await connect({ endpoints: endpointsOf(flags, env), timeout: flags.timeout, ...credentialsOf(flags, env) })
-  try {
-    const memoryMb = flags.memory === undefined ? defaultMemoryMb() : Math.floor(flags.memory / MIB)
-    const options = { apps: null, http: new Map(), memoryMb, insecure: false, ...flags, logger }
+  const memoryMb = memoryMbOf(flags, logger)
+  const options = { apps: null, http: new Map(), memoryMb, insecure: false, ...flags, logger }
+  await withCluster(context, flags, async (db) => {
     const { name, urls, metricsUrl, close } = await startRunnerService(db, options)
     compileEarly()
     logger.log('info', 'ready', {
@@ -107,13 +99,34 @@ async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerF
       http: Object.fromEntries(urls),
       metrics: metricsUrl,
     })
-    if (!stop.aborted) await once(stop, 'abort')
+    try {
+      await serveUntilStopped(db, stop)
+    } catch (error) {
+      // Without their cluster, the hosts cannot finish anything.
+      await close(0)
+      throw error
+    }
     logger.log('info', 'stopping')
     await close(flags.shutdownGracePeriod)
-  } finally {
-    await db.close()
-    logger.flush()
+  }).finally(() => logger.flush())
+}
+
+/** A machine may be overcommitted on purpose, and may have swap. A container that exceeds its limit is killed. */
+function memoryMbOf({ memory }: RunnerFlags, logger: Logger): number {
+  if (memory === undefined) return defaultMemoryMb()
+  const inMb = (bytes: number) => Math.floor(bytes / MIB)
+  const setting = `--memory is ${inMb(memory)} MiB`
+  const advice = `Lower it, or leave it out to get ${defaultMemoryMb()} MiB`
+  const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY
+  if (memory > containerBytes) {
+    const problem = `this container is limited to ${inMb(containerBytes)} MiB`
+    throw new HoldfastError('INVALID_ARGUMENT', `${setting}, but ${problem}. ${advice}`)
   }
+  if (memory > totalmem()) {
+    const problem = `this machine has ${inMb(totalmem())} MiB, so busy hosts may be killed`
+    logger.log('warn', `${setting}, but ${problem}. ${advice}`)
+  }
+  return inMb(memory)
 }
 
 function portRange(text: string): PortRange {

@@ -13,8 +13,14 @@ export class CliProcess {
   err = ''
   readonly #waiting = new Set<() => void>()
 
-  constructor(argv: readonly string[], options: SpawnOptions = {}, program = holdfast) {
-    this.child = spawn(process.execPath, [program, ...argv], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
+  /** `launcher` is a command that runs Node.js, such as `unshare`. */
+  constructor(
+    argv: readonly string[],
+    { launcher = [], ...options }: SpawnOptions & { launcher?: readonly string[] } = {},
+    program = holdfast,
+  ) {
+    const [file, ...args] = [...launcher, process.execPath, program, ...argv]
+    this.child = spawn(file!, args, { stdio: ['ignore', 'pipe', 'pipe'], ...options })
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.out += text
       this.#changed()

@@ -378,6 +378,12 @@ describe('cluster commands', () => {
     expect((await cli.run(['init'])).err).toContain('does not replicate anything')
   })
 
+  it("runner refuses a --memory above its container's limit", async () => {
+    const spy = vi.spyOn(process, 'constrainedMemory').mockReturnValue(2 ** 30)
+    const { exit, err } = await cli.run(['runner', '--memory', '3GiB']).finally(() => spy.mockRestore())
+    expect([exit, err]).toEqual([2, expect.stringContaining('is 3072 MiB, but this container is limited to 1024 MiB')])
+  })
+
   it('init returns once all ranges have leaders', async () => {
     const served = await cli.cluster.status()
     const answers = [{ ...served, ranges: served.ranges.map((range) => ({ ...range, leader: null })) }, served]

@@ -34,12 +34,20 @@ import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import { OperationStats } from '../runtime/base/operations.js'
 import type { Assignment, ErrorGroupOptions } from '../runtime/base/ports.js'
-import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
+import {
+  APP_OPTION_TYPES,
+  healthOf,
+  openApp,
+  pauseFollowerOf,
+  stopHostingOf,
+  workerTimeouts,
+} from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
 import { refuseHostInFrameworkWorker } from './framework-worker.js'
-import { hostLimits } from './host-limits.js'
+import { hostLimits, memoryWarnings } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { openTracer } from './monitoring/opentelemetry.js'
+import { HostProbes } from './monitoring/probes.js'
 import { freeBytesOf, gatewayLimitsFor, withPageLimits } from './page-limits.js'
 import { replaceHosts } from './process-hosts.js'
 import { refuseHostInRelease } from './release-process.js'
@@ -66,11 +74,14 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly advertise?: string | undefined
   /**
-   * The `host:port` on which a host serves Prometheus metrics, at `/metrics`. If the client was connected with `certs`,
-   * scrapes use HTTPS and need the `monitor` permission. Otherwise a non-loopback address requires `insecure`.
-   * It needs the package `prom-client`.
+   * The `host:port` on which a host serves Prometheus metrics at `/metrics`, and the probes `/livez` and `/readyz`. If the
+   * client was connected with `certs`, the port uses HTTPS, and scrapes need the `monitor` permission. Otherwise a
+   * non-loopback address requires `insecure`. It needs the package `prom-client`.
    *
-   * @defaultValue no metrics
+   * If `/readyz` has last answered 200, `close()` and SIGTERM first make it fail, and keep serving while load balancers
+   * notice. That takes half of `shutdownGracePeriod`, and at most five seconds.
+   *
+   * @defaultValue no metrics or probes
    */
   readonly metrics?: string | undefined
   /**
@@ -192,6 +203,8 @@ const consoleLogger: Logger = {
  * ```
  */
 export function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
+  // As PID 1, a process without a listener would ignore a SIGTERM during the start, and then serve until it is killed.
+  const stopListening = process.pid === 1 ? closeOnSigterm(async () => {}) : undefined
   // Listeners and timers inherit the context in which they are created, and would pass it on to HTTP handlers.
   return inCleanContext(async () => {
     const { core } = connectionOf(db)
@@ -218,7 +231,7 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
       return host
     })
     return started.app
-  })
+  }).finally(stopListening)
 }
 
 function hostedNames(modules: readonly object[]): string[] {
@@ -285,9 +298,11 @@ export async function startApp(
     insecure: options.insecure ?? false,
     logger: throttledLogger,
   })
+  const probes = new HostProbes({ app: options.name, graceMs: workerTimeouts(options).graceMs })
+  const metricsDeps = { ...security, logger, whyNotLive: probes.whyNotLive, whyNotReady: probes.whyNotReady }
   const metricsServer =
     monitoring &&
-    new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
+    new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), metricsDeps)
   const network = new GrpcHostNetwork({
     ...listening,
     port: deployment?.ports ?? listening.port,
@@ -331,6 +346,7 @@ export async function startApp(
     await userCode.close()
     throw error
   })
+  for (const warning of memoryWarnings(options.memory, tasksIn(modules).values())) logger.log('warn', warning)
   const isGuarded = security.tls !== null || deployment?.isDevelopment === true
   const guard = isGuarded && httpAddress !== null ? new GatewayGuard(security, options, httpAddress) : null
   const httpDeps = {
@@ -360,6 +376,7 @@ export async function startApp(
   }
   const closeApp = app.close.bind(app)
   const close = async () => {
+    await probes.withdraw()
     await Promise.all(httpServices.map((each) => each.close()))
     await closeApp()
     await releaseHostResources()
@@ -378,6 +395,7 @@ export async function startApp(
     if (gateway !== null) httpServices.push(gateway)
     const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
     const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))
+    probes.onStarted(healthOf(app))
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
     const stopHosting = async () => {
       await gateway?.close()

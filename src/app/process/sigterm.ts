@@ -20,9 +20,10 @@ export function closeOnSigterm(close: () => Promise<void>): () => void {
 }
 
 function onSigterm(): void {
-  // Unregister, so that a second signal terminates the process immediately. Some libraries also re-raise the signal
-  // when theirs is the only listener left.
+  // Unregister, because some libraries re-raise the signal when theirs is the only listener left.
   process.off('SIGTERM', listener)
   if (process.listenerCount('SIGTERM') > 0) return
+  // A second signal ends the process at once. That is the default action too, but not for PID 1 of a container.
+  if (process.pid === 1) process.once('SIGTERM', () => process.exit(EXIT_CODE))
   void Promise.allSettled([...closers].map((close) => close())).then(() => process.exit(EXIT_CODE))
 }

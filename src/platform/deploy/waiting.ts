@@ -1,5 +1,6 @@
 /** The steps of a deploy that wait for runners. */
 import { deployKeys } from '../../common/base/app-keys.js'
+import { formatDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -8,8 +9,8 @@ import type { DeployContext } from './types.js'
 
 const POLL_MS = 100
 export const WAIT_TIMEOUT_MS = 60_000
-/** A runner that is started together with its cluster, as by `holdfast dev`, registers a little later than that serves. */
-const RUNNER_START_MS = 10_000
+/** A runner that is started together with its cluster, as by `holdfast dev`, registers within this time. */
+const QUIET_WAIT_MS = 1_000
 
 /** Repeats `read` until it returns a value. Returns undefined after the context's timeout. */
 export async function poll<T>(
@@ -29,10 +30,23 @@ export async function readAppRunners(context: DeployContext): Promise<RunnerInfo
   return readRunners(context.db, context.app, await readClusterTime(context))
 }
 
-/** Waits briefly for a live runner of the app. Throws `UNAVAILABLE` if none appears. */
-export async function expectRunner(context: DeployContext): Promise<void> {
-  const runner = await poll({ ...context, timeoutMs: RUNNER_START_MS }, async () => (await readAppRunners(context))[0])
-  if (runner === undefined) throw new HoldfastError('UNAVAILABLE', noRunnerMessage(context.app))
+/**
+ * Lists the live runners of the app, and waits for the first, which may still be starting.
+ *
+ * @throws HoldfastError `UNAVAILABLE` if there is none after the context's timeout.
+ */
+export async function waitForRunners(context: DeployContext): Promise<RunnerInfo[]> {
+  const { app, timeoutMs = WAIT_TIMEOUT_MS } = context
+  const read = async () => {
+    const runners = await readAppRunners(context)
+    return runners.length > 0 ? runners : undefined
+  }
+  const prompt = await poll({ ...context, timeoutMs: QUIET_WAIT_MS }, read)
+  if (prompt !== undefined) return prompt
+  context.onProgress?.(`waiting up to ${formatDuration(timeoutMs)} for a runner: ${noRunnerMessage(app)}`)
+  const runners = await poll(context, read)
+  if (runners === undefined) throw new HoldfastError('UNAVAILABLE', noRunnerMessage(app))
+  return runners
 }
 
 /** Takes the time from an empty write, because the deployer's own clock may be wrong. No release has the number 0. */

@@ -9,8 +9,6 @@ import { Prober } from './prober.js'
 import { preferredForHttp } from './rollout.js'
 import type { HostGateway } from './types.js'
 
-/** A runner is not ready once it has waited for the store for this long, which is more than an election takes. */
-const STORE_SILENCE_MS = 3_000
 const NEARLY_FULL = 0.75
 
 /** How well a host suits a new connection, best first. */
@@ -78,8 +76,8 @@ export class HttpRoutes {
   /** An app without a host counts as ready, because only a connection wakes it, and no other runner could do better. */
   whyNotReady(app?: string): string | null {
     const { membership, apps } = this.#deps
-    if (membership.unansweredMs >= STORE_SILENCE_MS) return 'the store does not answer'
-    if (app === undefined) return null
+    const storeProblem = membership.store.whyNotReady()
+    if (storeProblem !== null || app === undefined) return storeProblem
     const spec = apps.get(app)?.spec
     if (!spec || spec.release === null) return 'the app is not deployed'
     if (spec.isStopped) return 'the app is stopped'

@@ -1,8 +1,8 @@
 import { hash } from '../../app/model/entity/rows.js'
+import { StoreContact } from '../../app/runtime/base/store-contact.js'
 import { coalesced } from '../../app/runtime/base/timing.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
-import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { type RunnerHeartbeat, type RunnerRow, runsApp } from '../deploy/rows.js'
@@ -32,8 +32,6 @@ const IDLE_HEARTBEAT_MS = 3_500
 const FULL_MESH_PEERS_MAX = 8
 /** Each runner has two monitors, because one of them may have a slow connection to the store. */
 const MONITORED_PEERS = 2
-/** Any other error is an answer. A store with a full disk, for example, rejects heartbeats but serves reads. */
-const NO_ANSWER: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN']
 /** A peer's heartbeat is normally younger than this when it is read. */
 const RECENT_MS = 1_400
 /** Any runner may rewrite the marker, which must not keep this one from writing its heartbeat. */
@@ -55,8 +53,9 @@ interface MembershipDeps {
  */
 export class Membership {
   /** Writes a heartbeat, reads those of the peers, and removes silent peers. */
-  readonly refresh = coalesced(() => this.#timeAnswer(() => this.#refresh()))
+  readonly refresh = coalesced(() => this.store.track(() => this.#refresh()))
   readonly name: string
+  readonly store: StoreContact
   /** Rises whenever a peer has joined or left. */
   epoch = 0
   readonly #ports: RunnerPorts
@@ -79,8 +78,6 @@ export class Membership {
   #registeredMs = 0
   #heartbeatMs = 0
   #steadySinceMs = 0
-  /** The monotonic time since which the store has left every refresh unanswered. */
-  #unansweredSinceMs: number | null = null
   #hasLeft = false
 
   constructor(ports: RunnerPorts, options: RunnerOptions, { report, plannedRunners }: MembershipDeps) {
@@ -97,6 +94,7 @@ export class Membership {
     } = options
     const apps = options.apps && [...new Set(options.apps)]
     this.name = name
+    this.store = new StoreContact(ports.clock)
     this.#ownIds = (apps ?? [null]).map((app) => ({ app, name }))
     this.#ports = ports
     this.#plannedRunners = plannedRunners
@@ -120,14 +118,9 @@ export class Membership {
     return isIdle && this.nowMs() - this.#heartbeatMs < IDLE_HEARTBEAT_MS
   }
 
-  /** How long this runner has been waiting for the store. */
-  get unansweredMs(): number {
-    return this.#unansweredSinceMs === null ? 0 : this.#ports.clock.monotonicMs() - this.#unansweredSinceMs
-  }
-
   /** Whether this runner has been without the store for so long that its peers, if they have it, are replacing its hosts. */
   get isCutOff(): boolean {
-    return this.#peers.length > 0 && this.unansweredMs >= EXPIRY_MS
+    return this.#peers.length > 0 && this.store.unansweredMs >= EXPIRY_MS
   }
 
   /** The other live runners, without those that a backup has brought along. */
@@ -182,17 +175,6 @@ export class Membership {
     this.#hasLeft = true
     const details = removalOfDetails(this.name, [...this.#detailedApps])
     await this.#ports.db.batch([...removal(this.#ownIds), ...details], { codec: 'msgpack', timeout })
-  }
-
-  async #timeAnswer(request: () => Promise<void>): Promise<void> {
-    this.#unansweredSinceMs ??= this.#ports.clock.monotonicMs()
-    try {
-      await request()
-      this.#unansweredSinceMs = null
-    } catch (error) {
-      if (!NO_ANSWER.includes((error as HoldfastError).code)) this.#unansweredSinceMs = null
-      throw error
-    }
   }
 
   async #refresh(): Promise<void> {

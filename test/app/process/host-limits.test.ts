@@ -1,5 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { hostLimits, MEMORY_SHARES, memoryShareOf } from '../../../src/app/process/host-limits.js'
+import { task } from '../../../src/app/index.js'
+import { tasksIn } from '../../../src/app/model/workflow/api/task.js'
+import { hostLimits, MEMORY_SHARES, memoryShareOf, memoryWarnings } from '../../../src/app/process/host-limits.js'
 import { gatewayLimitsFor, withPageLimits } from '../../../src/app/process/page-limits.js'
 import { withMemoryOptions } from '../../../src/app/runtime/owner/memory.js'
 
@@ -39,4 +41,15 @@ it.each([
 
 it.each(['maxDecodedBytes', 'idleTimeout'])('the former option memory.%s is refused', (name) => {
   expect(() => withMemoryOptions(hostLimits(4_096), { [name]: 5 })).toThrow(`there is no option "${name}"`)
+})
+
+it("a host warns about each limit that is above its container's", () => {
+  const spy = vi.spyOn(process, 'constrainedMemory').mockReturnValue(512 * MiB)
+  onTestFinished(() => spy.mockRestore())
+  const isolated = (memoryMb: number) => task(`uses-${memoryMb}`, { isolated: true, memoryMb }, () => {})
+  const tasks = tasksIn([isolated(256), isolated(1_024), task('plain', () => {})])
+  expect(memoryWarnings({ maxBytes: 600 * MiB }, tasks.values())).toEqual([
+    expect.stringMatching(/^memoryMb of the task uses-1024@1 allows 1024 MiB, but .* only 512 MiB/),
+    expect.stringMatching(/^memory.maxBytes allows 600 MiB/),
+  ])
 })

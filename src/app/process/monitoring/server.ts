@@ -14,17 +14,13 @@ import { CHALLENGE, credentialsOf, withTls } from '../../../common/security/http
 import { createHonoServer, listenOn } from '../../http/server.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import { openListenerSecurity } from '../security.js'
+import type { Probes } from './probes.js'
 
 export { PrometheusHostMetrics } from './prometheus.js'
 
 const LIMITS = { stallMs: 5_000, uploadMsMax: 5_000, uploadBytesPerSecondMin: 1_024, connectionsMax: 128 }
 
-/** Returns why a process should get no requests, or none for the given app. Null means that it is ready. */
-type ReadinessCheck = (app?: string) => string | null
-
-interface MetricsServerDeps {
-  /** Adds `/readyz` and `/readyz/APP`. */
-  readonly whyNotReady?: ReadinessCheck | undefined
+interface MetricsServerDeps extends Probes {
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly admit: Authenticate
@@ -36,7 +32,7 @@ interface MetricsServerDeps {
  */
 export async function openMetricsServer(
   db: Holdfast,
-  options: { app?: string | undefined; insecure: boolean; logger: Logger; whyNotReady?: ReadinessCheck },
+  options: { app?: string | undefined; insecure: boolean; logger: Logger } & Pick<Probes, 'whyNotReady'>,
   render: () => Promise<string>,
 ) {
   const { app = 'any', insecure, whyNotReady } = options
@@ -45,7 +41,7 @@ export async function openMetricsServer(
   return new MetricsServer({ render }, { ...security, logger, whyNotReady })
 }
 
-/** Serves `/metrics`. As on a node, that requires the `monitor` permission with TLS, whereas `/readyz` is open to all. */
+/** Serves `/metrics` and the probes. As on a node, metrics need the `monitor` permission with TLS, and probes none. */
 export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   readonly metrics: Metrics
   readonly #deps: MetricsServerDeps
@@ -74,7 +70,7 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   }
 
   #createRoutes() {
-    const { whyNotReady } = this.#deps
+    const { whyNotLive, whyNotReady } = this.#deps
     const processRegistry = processMetrics()
     return new Hono<{ Bindings: HttpBindings }>()
       .get('/metrics', async (c) => {
@@ -85,12 +81,16 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
         const sections = await Promise.all([this.metrics.render(), processRegistry.metrics()])
         return c.body(sections.join('\n'), 200, { 'content-type': processRegistry.contentType })
       })
+      .get('/livez', (c) => {
+        const reason = whyNotLive?.() ?? null
+        return reason === null ? c.json({ live: true }) : c.json({ live: false, reason }, 503)
+      })
       .get('/readyz/:app?', (c) => {
         if (whyNotReady === undefined) return c.notFound()
         const reason = whyNotReady(c.req.param('app'))
         return reason === null ? c.json({ ready: true }) : c.json({ ready: false, reason }, 503)
       })
-      .notFound((c) => c.text(`available: GET /metrics${whyNotReady ? ', /readyz, /readyz/APP' : ''}\n`, 404))
+      .notFound((c) => c.text(`available: GET /metrics, /livez${whyNotReady ? ', /readyz, /readyz/APP' : ''}\n`, 404))
       .onError((error, c) => {
         if (!(error instanceof HoldfastError)) {
           this.#log(error)
