@@ -38,4 +38,9 @@ export const booking = workflow('booking', async (ctx, show: string): Promise<vo
 export default defineApp({
   authenticate: () => null, // your login goes here
   expose: [expose(Show, { commands: ['book'], views: ['seats'], authorize: 'everybody' })],
+  async fetch(request, { app }) {
+    if (new URL(request.url).pathname !== '/paid') return new Response('not found', { status: 404 })
+    await app.getRun(booking, await request.text()).signal('paid') // a payment webhook: check its signature first
+    return new Response('ok')
+  },
 })

@@ -3,10 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { functionFigures } from '../../bench/lib/headline/figures.js'
-import { writePage } from '../../bench/lib/headline/page.js'
-import { type Recordings, readRecordings, saveRecording } from '../../bench/lib/headline/recordings.js'
+import { withSummary, writePage } from '../../bench/lib/headline/page.js'
+import { PART_NAMES } from '../../bench/lib/headline/parts.js'
+import { RESULTS_FOLDER, type Recordings, readRecordings, saveRecording } from '../../bench/lib/headline/recordings.js'
 import { layOut } from '../../bench/lib/headline/svg.js'
 import { headlineTable } from '../../bench/lib/headline/tables.js'
+import { root } from '../conventions/project.js'
 import { environment, recordings } from './fixture.js'
 
 const BLOCKS = [
@@ -82,6 +84,12 @@ describe('the performance page', () => {
     const template = TEMPLATE.replace('<!-- /bench:large -->', '')
     await expect(write(recordings, template)).rejects.toThrow('followed by <!-- /bench:large -->')
   })
+})
+
+it('the README shows the saved results, including those of reads', async () => {
+  const readme = await readFile(join(root, 'README.md'), 'utf8')
+  expect(readme).toBe(withSummary(readme, await readRecordings(RESULTS_FOLDER, PART_NAMES)))
+  expect(readme).toMatch(/^\| Gets\/s, 1 caller .*PostgreSQL/m)
 })
 
 it('a workload that a benchmark has renamed is an error, not a gap in the table', () => {

@@ -5,7 +5,15 @@ import { webhooksTable } from '../webhooks/report.js'
 import { callersOf, functionFigures, headlineFigures, STORE_CALLERS, slowDiskFigures, storeFigure } from './figures.js'
 import type { Environment, Recording, Recordings } from './recordings.js'
 import type { Chart, ChartRenderer } from './svg.js'
-import { headlineTable, latencyTable, rangesTable, slowDiskTable, toMarkdown, workloadTable } from './tables.js'
+import {
+  headlineTable,
+  latencyTable,
+  rangesTable,
+  slowDiskTable,
+  summaryTable,
+  toMarkdown,
+  workloadTable,
+} from './tables.js'
 
 const PAGE = 'reference/performance.md'
 
@@ -19,6 +27,11 @@ export async function writePage(docsFolder: string, recordings: Recordings, rend
   for (const [name, text] of Object.entries(blocksOf(recordings, charts))) page = replaceBlock(page, name, text)
   for (const [name, chart] of Object.entries(charts)) await writeFile(join(docsFolder, imagePath(name)), render(chart))
   await writeFile(join(docsFolder, PAGE), page)
+}
+
+/** Returns the README with the main figures between its markers. */
+export function withSummary(readme: string, recordings: Recordings): string {
+  return replaceBlock(readme, 'summary', toMarkdown(summaryTable(recordings)))
 }
 
 function chartsOf({ store, 'slow-disk': slowDisk, functions, scale }: Recordings): Record<string, Chart> {
@@ -75,7 +88,7 @@ function replaceBlock(page: string, name: string, text: string | undefined): str
   const closing = `<!-- /bench:${name} -->`
   const start = page.indexOf(opening)
   const end = page.indexOf(closing, start)
-  if (start < 0 || end < 0) throw new Error(`${PAGE} must contain ${opening}, followed by ${closing}`)
+  if (start < 0 || end < 0) throw new Error(`the page must contain ${opening}, followed by ${closing}`)
   const content = text === undefined ? '\n' : `\n\n${text}\n\n`
   return page.slice(0, start + opening.length) + content + page.slice(end)
 }

@@ -15,6 +15,20 @@ const RANGE_MEASUREMENTS = [
   'restart: time until ready, ms',
 ]
 
+/** The rows of the headline table that the README shows. They include those where other systems are far ahead. */
+const SUMMARY_ROWS = [
+  'Puts/s, 64 callers',
+  'Gets/s, 1 caller',
+  'Gets/s, 64 callers',
+  'Transactions/s, 64 callers, within a range',
+  'Workflow function runs/s, 128 callers',
+]
+
+export function summaryTable(recordings: Recordings): Table {
+  const { headings, rows } = headlineTable(recordings)
+  return { headings, rows: rows.filter(([label]) => SUMMARY_ROWS.includes(label!)) }
+}
+
 export function headlineTable(recordings: Recordings): Table {
   const rows = headlineFigures(recordings).map(({ label, values: [holdfast, ...others] }) => [
     label,
