@@ -18,7 +18,8 @@ afterEach(() => fixture.clear())
 const groups: { rules: { alert: string; expr: string }[] }[] = parse(readDeployFile('monitoring/alerts.yaml')).groups
 const alerts = groups.flatMap(({ rules }) => rules)
 const panels = ['dashboard', 'hosts-dashboard'].flatMap(
-  (name) => JSON.parse(readDeployFile(`monitoring/${name}.json`)).panels as { targets: { expr: string }[] }[],
+  (name) =>
+    JSON.parse(readDeployFile(`monitoring/${name}.json`)).panels as { title: string; targets: { expr: string }[] }[],
 )
 const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
@@ -66,6 +67,52 @@ function promtool(...args: string[]) {
 describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
   it('fires each alert beyond its threshold, and not below', () => {
     expect(promtool('test', 'rules', 'test/deploy/alerts.yaml')).toMatchObject({ status: 0 })
+  })
+
+  it("computes the figures of an app's page in the console", async () => {
+    const route = 'kind="http",name="fetch"'
+    const command = 'kind="command",type="cart",name="add"'
+    const perSecond = (name: string, labels: string, rate: number) => ({
+      series: `holdfast_${name}{app="shop",${labels}}`,
+      values: `0+${60 * rate}x10`,
+    })
+    const series = [
+      perSecond('host_calls_total', `${route},outcome="ok"`, 4),
+      perSecond('host_calls_total', `${route},outcome="failed"`, 1),
+      perSecond('host_calls_total', `${command},outcome="failed"`, 2),
+      perSecond('host_call_seconds_bucket', `${route},le="1"`, 5),
+      perSecond('host_call_seconds_bucket', `${route},le="+Inf"`, 5),
+      perSecond('host_call_seconds_bucket', `${command},le="1"`, 0),
+      perSecond('host_call_seconds_bucket', `${command},le="+Inf"`, 2),
+      perSecond('runner_connections_total', 'outcome="ok"', 9),
+      perSecond('runner_connections_total', 'outcome="failed"', 3),
+      ...[7, 20].map((age) => ({
+        series: `holdfast_host_task_queue_age_seconds{app="shop",task="pack@1",host="host-${age}"}`,
+        values: `${age}x10`,
+      })),
+    ]
+    const cases = [
+      ['Requests over HTTP and sockets', 0, { '{outcome="ok"}': 4, '{outcome="failed"}': 1 }],
+      ['Requests over HTTP and sockets', 1, { '{}': 3 }],
+      ['Failures', 0, { '{kind="http"}': 1, '{kind="command"}': 2 }],
+      ['Latency over HTTP and sockets', 0, { '{}': 0.5 }],
+      ['Operations in the last 5 minutes', 3, { [`{${route}}`]: 300, [`{${command}}`]: 600 }],
+      ['Oldest queued task', 0, { '{task="pack@1"}': 20 }],
+    ] as const
+    const checks = cases.map(([title, target, samples]) => {
+      const { expr } = panels.findLast((panel) => panel.title === title)!.targets[target]!
+      return {
+        expr: expr.replaceAll('$__rate_interval', '4m').replaceAll('$app', 'shop'),
+        eval_time: '10m',
+        exp_samples: Object.entries(samples).map(([labels, value]) => ({ labels, value })),
+      }
+    })
+    const file = join(await fixture.folder(), 'panels.json')
+    await writeFile(
+      file,
+      JSON.stringify({ tests: [{ interval: '1m', input_series: series, promql_expr_test: checks }] }),
+    )
+    expect(promtool('test', 'rules', file)).toEqual({ status: 0, output: expect.stringContaining('SUCCESS') })
   })
 
   it('accepts the configuration', () => {

@@ -28,6 +28,7 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   tasks_running: ['Task attempts that are running on this host', 'task'],
   task_slots: ['Concurrency limit of a task on this host', 'task'],
   tasks_queued: ['Task attempts that wait for a free slot on any host', 'task'],
+  task_queue_age_seconds: ['How long the oldest attempt in the queue of this host has waited', 'task'],
   suspended_entities: ['Suspended entities', 'type'],
   large_entities: ['Entities that have passed half of a size limit', 'type'],
   dead_letters: ['Dead-lettered messages, by the type of their sender', 'type'],

@@ -16,6 +16,7 @@ export type MemoryGauge =
   | 'tasks_running'
   | 'task_slots'
   | 'tasks_queued'
+  | 'task_queue_age_seconds'
 
 /** Gauges that are read from the store. */
 export type StoredGauge =

@@ -83,6 +83,20 @@ export class Tally {
 /** An operation with its tally, as plain data. */
 export type OperationTotals = Operation & Readonly<Pick<Tally, 'outcomes' | 'buckets' | 'totalMs'>>
 
+/** Since when, in cluster time, the oldest attempt in a host's queue of a task has waited for a worker. */
+export interface QueuedSince {
+  readonly task: string
+  readonly sinceMs: number
+}
+
+/** What a host tells a reader about itself. */
+export interface OperationsReport {
+  /** The time in which the totals have accrued. */
+  readonly uptimeMs: number
+  readonly operations: readonly OperationTotals[]
+  readonly queuedSince: readonly QueuedSince[]
+}
+
 /** The counters of one app in one process. An operation has none until its first call has ended. */
 export class OperationStats {
   /** Gets each failure that has a cause. A host stores them as error groups. */

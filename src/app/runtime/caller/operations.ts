@@ -6,7 +6,7 @@ import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { decode } from '../../model/entity/values/values.js'
 import { type HostReply, unavailable } from '../base/messages.js'
-import { DURATION_BOUNDS_MS, type OperationTotals, OUTCOMES } from '../base/operations.js'
+import { DURATION_BOUNDS_MS, type OperationsReport, OUTCOMES } from '../base/operations.js'
 import type { Router } from '../routing/router.js'
 
 const TIMEOUT_MS = 5_000
@@ -15,12 +15,11 @@ const TIMEOUT_MS = 5_000
 export type HostOperations = {
   /** The name in the app's registry. */
   readonly host: string
-} & ({ readonly operations: readonly OperationTotals[] } | { readonly error: HoldfastError })
+} & (OperationsReport | { readonly error: HoldfastError })
 
 const isCounts = listOf(isCount)
 const isBuckets: Validator = (value) => isCounts(value) && (value as number[]).length === DURATION_BOUNDS_MS.length + 1
 
-/** The reader is trusted more than the app (decision 0232). */
 const isTotals = listOf(
   withFields({
     kind: isString,
@@ -31,6 +30,13 @@ const isTotals = listOf(
     totalMs: Number.isFinite,
   }),
 )
+
+/** The reader is trusted more than the app (decision 0232). */
+const isReport = withFields({
+  uptimeMs: isCount,
+  operations: isTotals,
+  queuedSince: listOf(withFields({ task: isString, sinceMs: Number.isFinite })),
+})
 
 /** Returns an entry for each live host but this process. A host that does not answer has an `error`. */
 export async function readOperations(router: Router, clock: Clock): Promise<HostOperations[]> {
@@ -51,12 +57,16 @@ function askHost(router: Router, clock: Clock, host: string): Promise<HostReply>
   })
 }
 
-function parseReply(reply: HostReply): { operations: OperationTotals[] } | { error: HoldfastError } {
+function parseReply(reply: HostReply): OperationsReport | { error: HoldfastError } {
   try {
     if (reply.type === 'failure') return { error: new HoldfastError(reply.code, reply.message) }
     const [bytes] = reply.type === 'outcomes' ? reply.outcomes : []
-    const totals = bytes instanceof Uint8Array && isSafeMsgpack(bytes, 'value') ? decode(bytes) : undefined
-    if (isTotals(totals)) return { operations: totals as OperationTotals[] }
+    const report = bytes instanceof Uint8Array && isSafeMsgpack(bytes, 'value') ? decode(bytes) : undefined
+    if (isReport(report)) {
+      // Any further field could pose as the host's name, or as an error.
+      const { uptimeMs, operations, queuedSince } = report as OperationsReport
+      return { uptimeMs, operations, queuedSince }
+    }
   } catch {
     // Nothing has checked the fields of the reply.
   }

@@ -50,8 +50,11 @@ export class HostGauges implements GaugeSource {
       yield ['tasks_running', running, task]
       // Samples with the same name and label are added up. This zero makes the gauge appear for an empty queue too.
       yield ['tasks_queued', 0, task]
+      yield ['task_queue_age_seconds', 0, task]
     }
     for (const [task, count] of Object.entries(dispatcher.queued)) yield ['tasks_queued', count, task]
+    for (const { task, sinceMs } of dispatcher.queuedSince())
+      yield ['task_queue_age_seconds', Math.max(0, router.directory.nowMs() - sinceMs) / 1_000, task]
   }
 
   /** Reads the gauges that need the store. Samples with the same name and label are added up later. */

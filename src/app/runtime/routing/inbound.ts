@@ -15,7 +15,7 @@ import {
   SHED,
   senderOf,
 } from '../base/messages.js'
-import type { OperationTotals } from '../base/operations.js'
+import type { OperationsReport } from '../base/operations.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
@@ -45,6 +45,7 @@ export class InboundConnections {
   readonly #channels = new Map<Channel, boolean>()
   /** For the channels of peers with another protocol version, the reply to all their requests. */
   readonly #refusals = new WeakMap<Channel, Failure>()
+  readonly #startedMs: number
   #isDraining = false
   #isLeaving = false
 
@@ -52,6 +53,7 @@ export class InboundConnections {
     this.#ports = ports
     this.#host = host
     this.#router = router
+    this.#startedMs = ports.clock.monotonicMs()
   }
 
   accept(connection: HostConnection, principal?: Principal): HostConnectionEvents {
@@ -171,9 +173,17 @@ export class InboundConnections {
     } catch (error) {
       return failureOf(error)
     }
-    const totals = [...this.#ports.operations.tallies].map(
-      ([operation, { outcomes, buckets, totalMs }]): OperationTotals => ({ ...operation, outcomes, buckets, totalMs }),
-    )
-    return { type: 'outcomes', outcomes: [encode(totals)] }
+    const { clock, operations } = this.#ports
+    const report: OperationsReport = {
+      uptimeMs: Math.round(clock.monotonicMs() - this.#startedMs),
+      operations: [...operations.tallies].map(([operation, { outcomes, buckets, totalMs }]) => ({
+        ...operation,
+        outcomes,
+        buckets,
+        totalMs,
+      })),
+      queuedSince: this.#host.queuedSince(),
+    }
+    return { type: 'outcomes', outcomes: [encode(report)] }
   }
 }

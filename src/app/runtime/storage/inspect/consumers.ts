@@ -33,7 +33,10 @@ export async function readConsumer(db: Holdfast, consumer: StoredEntityType & En
   return (await readConsumerProgress(db, consumer)).status
 }
 
-/** Like `readConsumer`, but can also tell lag that needs attention from commits that are about to be consumed. */
+/**
+ * Like `readConsumer`, but can also tell lag that needs attention from commits that are about to be consumed. `oldestMs`
+ * estimates the time of the oldest unconsumed commit. It is infinite without one, and 0 if it is unknown.
+ */
 export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityType & EntityTypeRow) {
   const { app, source = '', shards: partitions, retentionHoldMs = null } = consumer
   const { shards } = (await readChecked<EntityTypeRow>(db, keys.entityTypes(app, source), isEntityTypeRow))!.value
@@ -69,7 +72,8 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
       ? versionMs((positions[shard]?.after ?? 0) as Version)
       : (records[shard]!.lastCommitAt ?? 0)
   })
-  return { status, isLaggingAt: (nowMs: number) => lag > 0 && behindSinceMs.some((ms) => nowMs - ms > LAGGING_MS) }
+  const oldestMs = lag > 0 ? Math.min(...behindSinceMs) : Number.POSITIVE_INFINITY
+  return { status, oldestMs, isLaggingAt: (nowMs: number) => nowMs - oldestMs > LAGGING_MS }
 }
 
 /** Reads the committed state of a partition. One that has not started yet gets the offset at which it will start. */

@@ -16,7 +16,7 @@ import {
   parsePermitName,
   type QueuePosition,
 } from '../../../model/limit/protocol.js'
-import type { Waiter } from '../../../model/limit/queue.js'
+import { estimateLength, type Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import { readEntity } from '../../base/log.js'
 import { entityIds } from './lists.js'
@@ -50,6 +50,25 @@ export async function* readLimits(db: Holdfast, app: string, name?: string): Asy
     const machine = await readLimiter(db, key)
     if (machine.exists) yield await statusOf(db, key, machine.state as LimiterState)
   }
+}
+
+/**
+ * Measures the queues of the first `keysMax` keys in use, without reading their overflow. So `sinceMs` is that of the
+ * oldest waiter at the front. `isPartial` says that there are more keys.
+ */
+export async function readLimitQueues(db: Holdfast, app: string, keysMax: number) {
+  const ids: string[] = []
+  for await (const id of entityIds(db, { app, ...LIMITER }, 'all')) {
+    ids.push(id)
+    if (ids.length > keysMax) break
+  }
+  const queues = ids.slice(0, keysMax).map(async (id) => {
+    const shard = { app, type: LIMITER.type, number: shardNumber(id, LIMITER.shards) }
+    const { queue } = (await readLimiter(db, { shard, id })).state as LimiterState
+    const sinceMs = queue.front.reduce((min, { since }) => Math.min(min, since), Number.POSITIVE_INFINITY)
+    return { name: parseLimiterId(id).name, waiting: estimateLength(queue), sinceMs }
+  })
+  return { queues: await Promise.all(queues), isPartial: ids.length > keysMax }
 }
 
 /** Loads a limiter from its log. `state` of the result is a `LimiterState`. */
