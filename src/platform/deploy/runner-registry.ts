@@ -10,7 +10,14 @@ import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys, parseRunnerKey } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { isRunnerHeartbeat, isRunnerInfo, isRunnerRow } from './row-shapes.js'
-import { isRunning, type ProcessReport, type RunnerHeartbeat, type RunnerRow, reservedMb } from './rows.js'
+import {
+  isRunning,
+  type ProcessReport,
+  type RunnerHeartbeat,
+  type RunnerRow,
+  reservedMb,
+  type Unserved,
+} from './rows.js'
 
 /** Names one registration of a runner. `app` is null if the runner runs all apps. */
 export interface RegistrationId {
@@ -27,7 +34,7 @@ export interface ReportedRunner extends Registration, RunnerHeartbeat {
   /** The version of the heartbeat. */
   readonly version: Version
   /** For a runner of all apps, what the rows of the reader's apps say of their hosts. See `asSeenBy`. */
-  readonly details: ReadonlyMap<string, readonly ProcessReport[]>
+  readonly details: ReadonlyMap<string, RunnerHeartbeat>
 }
 
 export function keysOfRegistration({ app, name }: RegistrationId) {
@@ -69,10 +76,10 @@ export async function withHeartbeat(
 }
 
 async function readDetails(db: Holdfast, name: string, apps: readonly string[]): Promise<ReportedRunner['details']> {
-  const details = new Map<string, readonly ProcessReport[]>()
+  const details = new Map<string, RunnerHeartbeat>()
   const read = async (app: string) => {
     const row = (await db.getEntry<RunnerHeartbeat>(deployKeys.appRunnerHeartbeat(app, name)))?.value
-    if (row !== undefined && hasShape(row, isRunnerHeartbeat)) details.set(app, row.processes)
+    if (row !== undefined && hasShape(row, isRunnerHeartbeat)) details.set(app, row)
   }
   await Promise.all(apps.map(read))
   return details
@@ -82,19 +89,20 @@ async function readDetails(db: Holdfast, name: string, apps: readonly string[]):
 export function asSeenBy(app: string, runner: ReportedRunner): ReportedRunner {
   const own = runner.details.get(app)
   if (own === undefined) return runner
-  return { ...runner, processes: [...own, ...runner.processes.filter((process) => process.app !== app)] }
+  const processes = [...own.processes, ...runner.processes.filter((process) => process.app !== app)]
+  return { ...runner, processes, ...(own.unserved && { unserved: own.unserved }) }
 }
 
 /** Lists the apps for which a heartbeat has a further row. */
-export function appsWithDetails({ app }: RegistrationId, { processes }: RunnerHeartbeat): string[] {
-  return app === null ? [...new Set(processes.map((process) => process.app))] : []
+export function appsWithDetails({ app }: RegistrationId, { processes, unserved = [] }: RunnerHeartbeat): string[] {
+  return app === null ? [...new Set([...processes, ...unserved].map((each) => each.app))] : []
 }
 
 /** Returns the writes of one registration's heartbeat. Of the hosts of other apps, a row tells only their memory. */
 export function heartbeatWrites(id: RegistrationId, heartbeat: RunnerHeartbeat): BatchOperation[] {
   const put = (app: string | null, processes: readonly ProcessReport[]) => ({
     put: keysOfRegistration({ app, name: id.name }).heartbeat,
-    value: { ...heartbeat, processes },
+    value: { ...heartbeat, processes, ...(heartbeat.unserved && { unserved: unservedFor(app, heartbeat.unserved) }) },
   })
   const processesOf = (app: string) => heartbeat.processes.filter((process) => process.app === app)
   if (id.app === null) {
@@ -103,6 +111,12 @@ export function heartbeatWrites(id: RegistrationId, heartbeat: RunnerHeartbeat):
   }
   const others = heartbeat.processes.filter((process) => process.app !== id.app && isRunning(process))
   return [put(id.app, [...processesOf(id.app), ...others.map(withoutDetails)])]
+}
+
+/** The row that the users of every app may read only names the apps whose own rows have the counts. */
+function unservedFor(app: string | null, all: readonly Unserved[]): Unserved[] {
+  if (app !== null) return all.filter((each) => each.app === app)
+  return all.map((each) => ({ app: each.app, failed: 0, refused: 0 }))
 }
 
 function withoutDetails(process: ProcessReport): ProcessReport {

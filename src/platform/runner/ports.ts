@@ -3,7 +3,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import type { IndexedFile } from '../deploy/file-index.js'
 import type { ChunkReader } from '../deploy/release-data.js'
-import type { Env, ManifestRow, ReleaseRow, ReplayRequest } from '../deploy/rows.js'
+import type { Env, ManifestRow, ReleaseRow, ReplayRequest, Unserved } from '../deploy/rows.js'
 
 /** A release, and the environment in which to load it. */
 export interface ReleaseSource extends ReleaseRow {
@@ -91,4 +91,6 @@ export interface RunnerPorts {
   idleCores?(): number | undefined
   /** Checks whether the files from which hosts start still have the runner's version. See `RunnerHeartbeat.isReplaced`. */
   isReplaced?(): boolean
+  /** Lists the apps whose visitors the runner's HTTP ports have lately turned away. */
+  unserved?(): readonly Unserved[]
 }

@@ -70,13 +70,17 @@ class RunnerImpl implements Runner, ScalerServices {
     this.#supervisor = supervisor
     this.#hostingCheck = new HostingCheck(ports, options, this.onError)
     this.membership = new Membership(ports, options, {
-      report: () => ({
-        processes: supervisor.reports,
-        isDraining: supervisor.isDraining,
-        ...(this.#hostingCheck.isReplaced && { isReplaced: true }),
-        unreachable: this.#routes.prober.unreachable,
-        idleCores: ports.idleCores?.(),
-      }),
+      report: () => {
+        const unserved = ports.unserved?.() ?? []
+        return {
+          processes: supervisor.reports,
+          isDraining: supervisor.isDraining,
+          ...(this.#hostingCheck.isReplaced && { isReplaced: true }),
+          unreachable: this.#routes.prober.unreachable,
+          idleCores: ports.idleCores?.(),
+          ...(unserved.length > 0 && { unserved }),
+        }
+      },
       plannedRunners: () =>
         new Set([...this.plans().values()].flatMap(({ hosts }) => hosts.map(({ runner }) => runner))),
     })

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { listenOn } from '../../../src/app/http/server.js'
 import { renderRunnerMetrics } from '../../../src/platform/runner/node/metrics.js'
 import { HttpProxy } from '../../../src/platform/runner/node/proxy.js'
@@ -60,6 +60,15 @@ it('counts a connection that gets no host as failed', async () => {
   ])
   expect(page).toContain('holdfast_runner_connections_total{app="shop",outcome="failed"} 1\n')
   expect(page).toContain('holdfast_runner_connection_wait_seconds_count{app="shop"} 1\n')
+})
+
+it('reports the connections that got no host for a minute after the last', async () => {
+  const { proxy, url } = await startProxy(async () => [], 10)
+  for (const _ of [1, 2]) await fetch(url)
+  expect(proxy.unserved).toEqual({ app: 'shop', failed: 2, refused: 0 })
+  const later = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000)
+  onTestFinished(() => later.mockRestore())
+  expect(proxy.unserved).toBeNull()
 })
 
 it('skips a malformed address on a public port', async () => {
