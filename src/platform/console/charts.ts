@@ -28,9 +28,30 @@ export function charts<T extends { readonly time: number }>(
       unit: undefined,
     }))
     const data = JSON.stringify({ key: `${scope} ${title}`, samples: series })
-    return html`<figure class="card"><figcaption>${title}<small class="dim">${unit}</small></figcaption><div class="plot" data-chart="${data}"></div></figure>`
+    return figure({ title, unit }, data)
   })
   return html`<div class="charts" id="charts">${figures}</div>`
+}
+
+/** A chart whose values the console has computed, so that the browser only draws them. Times are in Unix seconds. */
+export interface FinishedChart {
+  readonly title: string
+  readonly unit: string
+  readonly times: readonly number[]
+  /** By label, a value for each time, or null where it is unknown. */
+  readonly series: Readonly<Record<string, readonly (number | null)[]>>
+  readonly marks: readonly { readonly time: number; readonly label: string }[]
+  /** The periods in which the app was asleep. */
+  readonly sleeps: readonly (readonly [from: number, to: number])[]
+}
+
+export function finishedCharts(all: readonly FinishedChart[]): Html {
+  const figures = all.map(({ title, unit, ...data }) => figure({ title, unit }, JSON.stringify(data)))
+  return html`<div class="charts" id="charts">${figures}</div>`
+}
+
+function figure({ title, unit }: Pick<Chart, 'title' | 'unit'>, data: string): Html {
+  return html`<figure class="card"><figcaption>${title}<small class="dim">${unit}</small></figcaption><div class="plot" data-chart="${data}"></div></figure>`
 }
 
 type Entries = readonly (readonly [label: string, value: number])[]

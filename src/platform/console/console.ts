@@ -15,6 +15,7 @@ import { isLoopback, parseAddress } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Login } from '../../common/security/credentials.js'
 import { CHALLENGE, withTls } from '../../common/security/http.js'
+import { ActivityMonitor } from './activity/monitor.js'
 import { readAssets } from './assets.js'
 import { FigureHistory } from './figures.js'
 import type { Content, Html } from './html.js'
@@ -33,7 +34,8 @@ import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
 import { allRunsPage, retryRuns, runsPage, workflowsPage } from './pages/runs.js'
 import { operateSchedule, schedulesPage } from './pages/schedules.js'
-import { type ConsolePorts, ConsoleRequest } from './request.js'
+import type { ConsolePorts } from './ports.js'
+import { type ConsoleMemory, ConsoleRequest } from './request.js'
 import { ConsoleSessions } from './sessions.js'
 
 type ConsoleContext = Context<{ Bindings: HttpBindings }>
@@ -126,8 +128,10 @@ export async function startConsole(
     )
   }
   const sessions = security && new ConsoleSessions(security.connect)
-  const history = new FigureHistory(ports.db)
-  const { router } = new ConsoleHandler(ports, sessions, history)
+  const activity = new ActivityMonitor(ports)
+  // What cannot be read leaves a gap in the charts.
+  const history = new FigureHistory(ports.db, () => void activity.readAll().catch(() => {}))
+  const { router } = new ConsoleHandler(ports, sessions, { figures: history.samples, activity })
   // Assets are the same for everyone, so they need no login.
   for (const { path, type, text } of await readAssets())
     router.get(path, () => new Response(text, { headers: { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` } }))
@@ -151,13 +155,13 @@ class ConsoleHandler {
   readonly router = new Hono<{ Bindings: HttpBindings }>()
   readonly #ports: ConsolePorts
   readonly #sessions: ConsoleSessions | undefined
-  readonly #history: FigureHistory
+  readonly #memory: ConsoleMemory
   /** The outcomes of recent actions, each shown once. URLs carry only a random key, so a link cannot forge a notice. */
   readonly #notices = new BoundedMap<string, { readonly notice: Html; readonly form: Form }>(REQUESTS_MAX)
   #activeRequests = 0
 
-  constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined, history: FigureHistory) {
-    this.#history = history
+  constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined, memory: ConsoleMemory) {
+    this.#memory = memory
     this.#ports = ports
     this.#sessions = sessions
     for (const [path, route] of routes) this.router.all(path, (context) => this.#handle(context, route))
@@ -224,7 +228,7 @@ class ConsoleHandler {
     const run = async (db: Holdfast) => {
       const form = req.method === 'POST' ? await readForm(req) : submitted
       const params = { ...form, ...req.query(), ...req.param() }
-      return handler(new ConsoleRequest({ ...this.#ports, db }, params, this.#history.samples), form)
+      return handler(new ConsoleRequest({ ...this.#ports, db }, params, this.#memory), form)
     }
     return this.#sessions?.withClient(req.header('authorization'), run) ?? run(this.#ports.db)
   }

@@ -101,11 +101,14 @@ export function appCharts({ apps }: Figures): Chart[] {
 export class FigureHistory {
   readonly samples: Figures[] = []
   readonly #db: Holdfast
+  readonly #onSample: () => void
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(db: Holdfast) {
+  /** `onSample` is called whenever a sample is due. */
+  constructor(db: Holdfast, onSample: () => void) {
     this.#db = db
+    this.#onSample = onSample
   }
 
   start(): void {
@@ -122,6 +125,7 @@ export class FigureHistory {
     const db = this.#db
     const readCluster = async () =>
       (await permissionsOf(db)).has('monitor') ? clusterFigures(await db.cluster.status()) : null
+    this.#onSample()
     const time = Date.now()
     const [cluster, apps] = await Promise.all([
       readCluster().catch(() => null),

@@ -24,7 +24,7 @@ const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'overloaded', 'size', '
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
-  failing: 'Show the app',
+  failing: 'Show operations',
   noHost: 'Show hosts',
   overloaded: 'Show hosts',
   timer: 'Inspect and retry',
@@ -214,8 +214,9 @@ function toneOfProblem({ kind }: Problem): AttentionItem['tone'] {
 
 function repairUrl({ kind, app, type, id }: Problem): string {
   switch (kind) {
-    case 'deployment':
     case 'failing':
+      return `${urlOf(PATHS.app, { app })}#section-operations`
+    case 'deployment':
     case 'unchecked':
       return urlOf(PATHS.app, { app })
     case 'noHost':

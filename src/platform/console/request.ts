@@ -5,15 +5,19 @@ import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } fr
 import { parseLabels } from '../../app/model/workflow/api/labels.js'
 import type { Labels } from '../../app/model/workflow/api/types.js'
 import { listOfIntactApps } from '../../app/runtime/base/row-shapes.js'
-import type { Problem } from '../../app/runtime/diagnostics/problems.js'
+import { type Problem, unlessAborted } from '../../app/runtime/diagnostics/problems.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
+import type { Permissions } from '../../common/access/permissions.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../common/json/text.js'
-import { type AppHealth, type HealthQuery, readAppHealth, readPermissionOf } from '../deploy/health.js'
+import { type AppHealth, type HealthQuery, permissionsOf, readAppHealth, readPermissionOf } from '../deploy/health.js'
+import type { ActivityHistory } from './activity/history.js'
+import { ActivityMonitor } from './activity/monitor.js'
 import type { Figures } from './figures.js'
+import type { ConsolePorts } from './ports.js'
 import { withReadBudget } from './read-budget.js'
 
 export const PAGE_ROWS = 50
@@ -22,11 +26,13 @@ export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow
 const CHECK_TIMEOUT_MS = 3_000
 /** A rate over a shorter time would be a spike. */
 const RATE_INTERVAL_MS_MIN = 1_000
+/** A host that does not answer must not hold up a page, which then shows the previous reading. */
+const READING_WAIT_MS = 1_000
 
-export interface ConsolePorts {
-  readonly db: Holdfast
-  /** Connects to an app without hosting anything. */
-  open(app: string, db: Holdfast): Promise<App>
+/** What the console has read with its own permissions, which may exceed those of a user. */
+export interface ConsoleMemory {
+  readonly figures: readonly Figures[]
+  readonly activity: ActivityMonitor
 }
 
 /**
@@ -37,15 +43,20 @@ export class ConsoleRequest {
   readonly db: Holdfast
   /** Whether the user may read a row. */
   readonly mayRead: HealthQuery['mayRead']
-  readonly #history: readonly Figures[]
+  readonly #memory: ConsoleMemory
   readonly #ports: ConsolePorts
   readonly #params: Readonly<Record<string, string>>
   #query: HealthQuery | undefined
+  #permissions: Promise<Permissions> | undefined
 
-  constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>, history: readonly Figures[] = []) {
+  constructor(
+    ports: ConsolePorts,
+    params: Readonly<Record<string, string>>,
+    memory: ConsoleMemory = { figures: [], activity: new ActivityMonitor(ports) },
+  ) {
     this.db = withReadBudget(ports.db)
     this.mayRead = readPermissionOf(ports.db)
-    this.#history = history
+    this.#memory = memory
     this.#ports = ports
     this.#params = params
   }
@@ -91,7 +102,27 @@ export class ConsoleRequest {
   /** The earlier samples of the charts. A page that is being refreshed has them already. */
   get history(): readonly Figures[] {
     if (this.optional('refresh') !== undefined) return []
-    return this.#history.filter(({ time }) => time < Date.now() - RATE_INTERVAL_MS_MIN)
+    return this.#memory.figures.filter(({ time }) => time < Date.now() - RATE_INTERVAL_MS_MIN)
+  }
+
+  /**
+   * Returns the last hour of an app, or null unless the user may inspect all of it, as its hosts demand too. The app is
+   * read again if its latest reading is older than `ageMsMax`.
+   */
+  async activity(app: string, { ageMsMax }: { ageMsMax: number }): Promise<ActivityHistory | null> {
+    const { db } = this.#ports
+    const { activity } = this.#memory
+    this.#permissions ??= permissionsOf(db)
+    if (!(await this.#permissions).allowsApp('inspect', app, '*')) return null
+    await unlessAborted(activity.refresh(app, db, ageMsMax), AbortSignal.timeout(READING_WAIT_MS)).catch(() => {})
+    return activity.historyOf(app)
+  }
+
+  /** When the console has last seen a consumer without lag, or 0. The caller must have checked the user's permission. */
+  caughtUpAtMs({ app, type }: StoredEntityType): number {
+    const hasCaughtUp = ({ apps }: Figures) =>
+      apps?.types.some((each) => each.app === app && each.type === type && each.lag === 0)
+    return this.#memory.figures.findLast(hasCaughtUp)?.time ?? 0
   }
 
   /** How this request looks for problems. All checks share one deadline, which starts at the first. */

@@ -363,7 +363,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await shop.entity(Counter, 'likes').query('count')).toBe(4)
   })
 
-  it('charts the load of the cluster and the backlog of its apps', async () => {
+  it('begins the overview with the apps, and charts their backlog', async () => {
     await follow('overview')
     // Packing never ends, so the runs beyond the task's concurrency of 10 stay queued.
     for (const n of upTo(14)) {
@@ -372,11 +372,18 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       if (SCREENSHOTS) await page.waitForTimeout(2_000)
     }
     await live('#charts').toMatch(
-      /writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0.*Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
+      /Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
     )
-    expect(await page.locator('canvas').count()).toBe(12)
+    expect(await page.locator('canvas').count()).toBe(5)
+    await live('#content > :first-child').toMatch(/^Apps.*shop\s+\w[\w ]*\s+[\d.]+\/(s|min)/s)
     await screenshot('overview')
     await shop.listRuns({ workflow: orders.checkout }).terminate()
+  })
+
+  it('charts the load of the store on the page of the cluster', async () => {
+    await follow('cluster')
+    await live('#charts').toMatch(/writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0/s)
+    expect(await page.locator('canvas').count()).toBe(7)
   })
 
   it('opens the charts with their history in a tab that has none', async () => {
@@ -390,6 +397,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
   // Each test continues on the page where the one before it ended.
   describe('an app with problems', () => {
+    beforeAll(() => follow('overview'))
     afterAll(() => chatHost.schedule(chat.nightly).delete())
 
     it.each([
@@ -399,8 +407,8 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       /1 stuck run\s+chat \/ export-room\s+export-7: upload: .*the bucket does not exist/,
       /1 commit that cannot be consumed\s+chat \/ search/,
       /1 failing schedule\s+chat \/ schedules\s+nightly/,
-    ])('begins the overview with %s', async (problem) => {
-      await live('#content > :first-child').toMatch(problem)
+    ])('lists %s on the overview', async (problem) => {
+      await live('#section-needs-attention').toMatch(problem)
     })
 
     it('is not green, and its counts are in the lists', async () => {

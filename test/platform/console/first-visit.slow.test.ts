@@ -26,11 +26,13 @@ it('the overview of a new cluster charts only the store, and says how to get an 
   expect(page).not.toContain('Entity commits')
 })
 
-it('that demo prints the address of a run, and brings the charts of apps', async () => {
+it('that demo prints the address of a run, and brings the charts of apps, while those of the store stay on its own page', async () => {
   const env = { HOLDFAST_ENDPOINTS: cluster.endpoints.join() }
   const demo = new CliProcess([], { env }, join(root, 'dist/docs/snippets/workflows/demo.js'))
   onTestFinished(async () => void (await demo.stop('SIGKILL')))
   const [, path] = await demo.until(/:7700(\S+)\n/)
   expect(await pageAt(path!)).toContain('pack-parcel')
-  expect(await pageAt('/')).toMatch(/Throughput.*Entity commits/s)
+  expect(await pageAt('/')).toContain('Entity commits')
+  expect(await pageAt('/')).not.toContain('Throughput')
+  expect(await pageAt('/cluster')).toContain('Throughput')
 })

@@ -1,7 +1,8 @@
-/** The pages of apps. They only read rows, so looking at a sleeping app does not wake it. */
+/** The pages of apps. They read rows and ask only running hosts, so looking at a sleeping app does not wake it. */
 
 import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { keys } from '../../../app/model/entity/rows.js'
+import { unlessAborted } from '../../../app/runtime/diagnostics/problems.js'
 import { readSchedules } from '../../../app/runtime/storage/inspect/schedules.js'
 import { deployKeys } from '../../../common/base/app-keys.js'
 import type { AppHealth } from '../../deploy/health.js'
@@ -33,10 +34,16 @@ import {
 import { appProblemBadges, problemList } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { hostsTable } from './cluster.js'
-import { errorsSection } from './error-groups.js'
+import { errorsSection, readVisibleGroups } from './error-groups.js'
+import { operationsSection } from './operations.js'
+import { queuesSection } from './queues.js'
 import { schedulesTable } from './schedules.js'
+import { trafficCells, trafficOverview } from './traffic.js'
 
 const LOG_LINES = { recent: 20, page: 500 }
+/** An app's own page has it read more often than the console does by itself. The overview only steps in for the console. */
+const READING_AGE_MS_MAX = { appPage: 3_000, overview: 15_000 }
+const APPS_ON_OVERVIEW = 10
 const HEALTHY_STATES: readonly AppStatus['state'][] = ['awake', 'starting', 'asleep']
 
 /** Lists all apps with their states and problems, and the runners. */
@@ -66,15 +73,34 @@ export async function appsPage(request: ConsoleRequest): Promise<Page> {
   return { title: 'Apps', body }
 }
 
+/** Shows the health and the traffic of each app, beginning with those that have problems. */
+export async function appsSummary(request: ConsoleRequest, healths: readonly AppHealth[]): Promise<Content> {
+  const isTroubled = ({ problems }: AppHealth) => Number(problems.length > 0)
+  const shown = healths.toSorted((a, b) => isTroubled(b) - isTroubled(a)).slice(0, APPS_ON_OVERVIEW)
+  const rows = shown.map(async (health) => {
+    const { app } = health
+    const reading = request.activity(app, { ageMsMax: READING_AGE_MS_MAX.overview })
+    const activity = await unlessAborted(reading, request.query.signal).catch(() => null)
+    return [link(PATHS.app, { app }, html`<b>${app}</b>`), badge(statusOf(health)), ...trafficCells(activity)]
+  })
+  return section('Apps', [
+    table(['App', 'State', 'Requests, last 5 min', 'Failed', 'p95', 'Last hour'], await Promise.all(rows)),
+    shown.length < healths.length && html`<p>${link('/apps', {}, `Show all ${healths.length} apps`)}</p>`,
+  ])
+}
+
 export async function appPage(request: ConsoleRequest): Promise<Page> {
   const { db } = request
   const app = request.text('app')
   const isDeployed = await hasDeployment({ db, app })
   if (!isDeployed && (await db.getEntry(keys.apps(app))) === undefined)
     throw new RejectedError('NOT_FOUND', `there is no app ${app}`)
-  const [health, errors, schedules, releases, logs] = await Promise.all([
+  const reading = request.activity(app, { ageMsMax: READING_AGE_MS_MAX.appPage })
+  const [health, activity, queues, errors, schedules, releases, logs] = await Promise.all([
     request.health(app),
-    errorsSection(request, app),
+    reading,
+    reading.then((history) => history && queuesSection(request, app, history)),
+    readVisibleGroups(request, app),
     readSchedules(db, app),
     isDeployed && listReleases({ db, app }),
     isDeployed && readLogs(db, app, { limit: LOG_LINES.recent }),
@@ -94,7 +120,10 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
     body: [
       note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
       others.length > 0 && section('Needs attention', problemList(others)),
-      errors,
+      activity && trafficOverview(app, activity),
+      activity && operationsSection(request, app, activity, errors ?? []),
+      queues,
+      errors && errorsSection(request, app, errors),
       section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
       releases && section('Releases', releasesTable(releases, deployment?.failedRelease ?? null)),
       schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),

@@ -4,14 +4,17 @@ import { listOfIntactApps } from '../../../app/runtime/base/row-shapes.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import { type NodeReport, nodeState, type RangeReport } from '../../../client/status.js'
 import { charts, nodeCharts } from '../charts.js'
+import { clusterFigures, storeCharts } from '../figures.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { nodeLink, rangeLink } from './placement.js'
 
-/** Shows the nodes, and one page of ranges with their leaders and replication lag. */
+/** Shows the load of the store, the nodes, and one page of ranges with their leaders and replication lag. */
 export async function clusterPage(request: ConsoleRequest): Promise<Page> {
-  const { cluster, nodes, ranges } = await request.db.cluster.status()
+  const status = await request.db.cluster.status()
+  const { cluster, nodes, ranges } = status
+  const samples = [...request.history, { time: Date.now(), cluster: clusterFigures(status), apps: null }]
   const from = request.number('from') ?? 0
   const to = from + PAGE_ROWS
   const rangeRows = ranges.slice(from, to).map((range) => {
@@ -34,6 +37,7 @@ export async function clusterPage(request: ConsoleRequest): Promise<Page> {
   })
   const withLeader = ranges.filter(({ leader }) => leader !== null).length
   const body = html`<p>${nodes.filter(({ up }) => up).length} of ${nodes.length} nodes are up, ${count(withLeader)} of ${count(ranges.length)} ranges have a leader. <span class="dim">Cluster ${cluster}</span></p>
+${charts(cluster, samples, storeCharts)}
 <h2>Nodes</h2>${nodesTable(nodes)}
 <h2>Ranges</h2>${table(['Range', 'Start', 'End', 'Leader', 'Replicas on nodes', 'Commit index'], rangeRows)}
 <p>${to < ranges.length && link('/cluster', { from: to }, 'More ranges')}</p>`

@@ -1,21 +1,35 @@
 /** The errors of an app, in groups. */
 
 import { keys } from '../../../app/model/entity/rows.js'
-import { OTHER } from '../../../app/runtime/base/operations.js'
+import { type Operation, OTHER } from '../../../app/runtime/base/operations.js'
 import { describeOperation } from '../../../app/runtime/diagnostics/failing-operations.js'
 import { type ErrorGroup, type Occurrence, readErrorGroups } from '../../../app/runtime/storage/error-groups.js'
+import { isSameOperation } from '../activity/history.js'
 import { type Content, type Html, html } from '../html.js'
-import { count, duration, link, PATHS, section, time, withoutChildIds } from '../layout.js'
+import { count, duration, link, PATHS, section, time, urlOf, withoutChildIds } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
 
 const GROUPS_SHOWN = 10
 /** A group is highlighted for this long after its last error. */
 const RECENT_MS = 5 * 60_000
 
-/** Shows nothing to a user who may not read the app's logs. */
-export async function errorsSection(request: ConsoleRequest, app: string): Promise<Content> {
-  if (!(await request.mayRead(keys.errorGroups(app)))) return null
-  const groups = await readErrorGroups(request.db, app)
+export type StoredErrorGroup = ErrorGroup & { readonly id: string }
+
+/** Returns null to a user who may not read the app's logs. */
+export async function readVisibleGroups(request: ConsoleRequest, app: string): Promise<StoredErrorGroup[] | null> {
+  return (await request.mayRead(keys.errorGroups(app))) ? readErrorGroups(request.db, app) : null
+}
+
+/** Links to the group of an operation's latest error, if it has one. */
+export function latestErrorLink(app: string, groups: readonly StoredErrorGroup[], operation: Operation): Content {
+  const at = groups.findIndex((group) => isSameOperation(group.operation, operation))
+  const group = groups[at]
+  if (group === undefined) return null
+  const page = at < GROUPS_SHOWN ? '' : urlOf(PATHS.app, { app, errors: 'all' })
+  return html`<a class="latest-error" href="${page}#error-${group.id}">${group.name}${group.line !== '' && ` at ${group.line}`}</a>`
+}
+
+export function errorsSection(request: ConsoleRequest, app: string, groups: readonly StoredErrorGroup[]): Content {
   if (groups.length === 0) return section('Errors', html`<p class="card empty">No errors in the last three days.</p>`)
   const shown = request.oneOf('errors', ['all']) === undefined ? groups.slice(0, GROUPS_SHOWN) : groups
   return section('Errors', [
@@ -26,7 +40,7 @@ export async function errorsSection(request: ConsoleRequest, app: string): Promi
 }
 
 /** The id keeps a stack trace open when a refresh changes the order of the groups. */
-function groupEntry(app: string, group: ErrorGroup & { readonly id: string }): Html {
+function groupEntry(app: string, group: StoredErrorGroup): Html {
   const { id, first, last, sample } = group
   const ageMs = Date.now() - last.at
   // The count of a group is 0 if the only write that had one was lost.

@@ -17,6 +17,7 @@ import type { Content } from '../html.js'
 import { count, note, PATHS, type Page, section, tiles, urlOf, withCode } from '../layout.js'
 import { type AttentionItem, attentionItem, attentionList, clusterItems, drainItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
+import { appsSummary } from './apps.js'
 import { nodesTable } from './cluster.js'
 
 const PLACEMENT_TIMEOUT_MS = 500
@@ -25,24 +26,25 @@ const NO_APPS =
   'For your own, run `holdfast new my-app`.'
 
 /**
- * Shows what needs attention, and the load of the cluster and of the apps that the user may inspect. The page matters
- * most during an outage, so each part is shown whether or not the others can be read.
+ * Shows the apps that the user may inspect, and what needs attention. Without an app, it charts the store instead. The page
+ * matters most during an outage, so each part is shown whether or not the others can be read.
  */
 export async function overviewPage(request: ConsoleRequest): Promise<Page> {
   const { query } = request
   const [{ status, time, items: ofCluster }, ofApps, apps] = await Promise.all([
     readCluster(request),
-    readAppItems(request),
+    readApps(request),
     unlessAborted(readAppFigures(query.db, query.mayRead), query.signal).catch(() => null),
   ])
-  const items = [...ofCluster, ...(ofApps ?? [])]
+  const items = [...ofCluster, ...(ofApps?.items ?? [])]
   const figures: Figures = { time, cluster: status && clusterFigures(status), apps }
   const history = request.history.map((earlier) => restrictedTo(apps, earlier))
   const allClear =
     ofApps === null ? 'The cluster is healthy. You may not inspect its apps.' : 'Nothing needs attention.'
   const hasNoApps = apps?.loads.length === 0
-  const chartsOf = (sample: Figures) => [...storeCharts(sample), ...(hasNoApps ? [] : appCharts(sample))]
+  const chartsOf = (sample: Figures) => (ofApps?.summary ? appCharts(sample) : storeCharts(sample))
   const body = [
+    ofApps?.summary,
     items.length === 0 ? note('good', allClear) : section('Needs attention', attentionList(items)),
     hasNoApps && ofApps !== null && note('busy', withCode(NO_APPS)),
     summaryTiles(status, figures),
@@ -72,15 +74,15 @@ async function readCluster({ db }: ConsoleRequest) {
 }
 
 /** Returns null if the user may inspect no app. */
-async function readAppItems(request: ConsoleRequest): Promise<AttentionItem[] | null> {
+async function readApps(request: ConsoleRequest): Promise<{ summary: Content; items: AttentionItem[] } | null> {
   if (!(await request.mayRead(keys.apps('')).catch(() => true))) return null
   const apps = await orUnchecked(request.query, () => request.readableApps())
-  const ofApps = apps.map(async (app) =>
-    typeof app === 'string' ? (await request.health(app)).problems : [{ ...app, app: 'all apps' }],
-  )
-  const problems = (await Promise.all(ofApps)).flat()
+  const healths = await Promise.all(apps.filter((app) => typeof app === 'string').map((app) => request.health(app)))
+  const unchecked = apps.filter((app) => typeof app !== 'string').map((finding) => ({ ...finding, app: 'all apps' }))
+  const problems = [...unchecked, ...healths.flatMap((health) => health.problems)]
   // An app that cannot run is often the cause of the other problems.
-  return problems.sort((a, b) => Number(b.kind === 'deployment') - Number(a.kind === 'deployment')).map(attentionItem)
+  problems.sort((a, b) => Number(b.kind === 'deployment') - Number(a.kind === 'deployment'))
+  return { summary: healths.length > 0 && (await appsSummary(request, healths)), items: problems.map(attentionItem) }
 }
 
 function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {
