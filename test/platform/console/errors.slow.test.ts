@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { createApp } from '../../../src/app/index.js'
+import { readErrorGroups } from '../../../src/app/runtime/storage/error-groups.js'
 import { connect } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
@@ -118,6 +119,12 @@ describe.skipIf(executablePath === undefined)('the errors of an app (needs chrom
     expect(await text('#section-errors')).not.toContain('SOLD_OUT')
     expect(await wakeVersion()).toBe(before)
     if (SCREENSHOTS) await page.locator('#section-errors').screenshot({ path: join(SCREENSHOTS, 'errors.png') })
+  })
+
+  it('shows the error of a function once, although both its task and its run have failed', async () => {
+    const stored = await readErrorGroups(cluster.db, 'shop')
+    expect(stored.filter(({ name }) => name === 'ProviderError')).toHaveLength(2)
+    expect(await group('ProviderError in').count()).toBe(1)
   })
 
   it('masks the secrets that the logs mask', async () => {

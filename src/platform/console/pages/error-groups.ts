@@ -22,14 +22,15 @@ export async function readVisibleGroups(request: ConsoleRequest, app: string): P
 
 /** Links to the group of an operation's latest error, if it has one. */
 export function latestErrorLink(app: string, groups: readonly StoredErrorGroup[], operation: Operation): Content {
-  const at = groups.findIndex((group) => isSameOperation(group.operation, operation))
-  const group = groups[at]
-  if (group === undefined) return null
-  const page = at < GROUPS_SHOWN ? '' : urlOf(PATHS.app, { app, errors: 'all' })
+  const own = groups.find((group) => isSameOperation(group.operation, operation))
+  if (own === undefined) return null
+  const group = originOf(own, groups)
+  const page = withoutRepeats(groups).indexOf(group) < GROUPS_SHOWN ? '' : urlOf(PATHS.app, { app, errors: 'all' })
   return html`<a class="latest-error" href="${page}#error-${group.id}">${group.name}${group.line !== '' && ` at ${group.line}`}</a>`
 }
 
-export function errorsSection(request: ConsoleRequest, app: string, groups: readonly StoredErrorGroup[]): Content {
+export function errorsSection(request: ConsoleRequest, app: string, stored: readonly StoredErrorGroup[]): Content {
+  const groups = withoutRepeats(stored)
   if (groups.length === 0) return section('Errors', html`<p class="card empty">No errors in the last three days.</p>`)
   const shown = request.oneOf('errors', ['all']) === undefined ? groups.slice(0, GROUPS_SHOWN) : groups
   return section('Errors', [
@@ -37,6 +38,21 @@ export function errorsSection(request: ConsoleRequest, app: string, groups: read
     shown.length < groups.length &&
       html`<p>${link(PATHS.app, { app, errors: 'all' }, `Show all ${groups.length} groups`)}</p>`,
   ])
+}
+
+/** A run that fails with the error of its task or step repeats that error. Returns the group in which it has begun. */
+function originOf(group: StoredErrorGroup, groups: readonly StoredErrorGroup[]): StoredErrorGroup {
+  if (group.operation.kind !== 'run' || group.line === '') return group
+  const isOrigin = ({ operation: { kind }, name, line, last }: ErrorGroup) =>
+    (kind === 'task' || kind === 'step') &&
+    name === group.name &&
+    line === group.line &&
+    last.at > group.last.at - RECENT_MS
+  return groups.find(isOrigin) ?? group
+}
+
+function withoutRepeats(groups: readonly StoredErrorGroup[]): StoredErrorGroup[] {
+  return groups.filter((group) => originOf(group, groups) === group)
 }
 
 /** The id keeps a stack trace open when a refresh changes the order of the groups. */
