@@ -84,7 +84,7 @@ export async function appsSummary(request: ConsoleRequest, healths: readonly App
     return [link(PATHS.app, { app }, html`<b>${app}</b>`), badge(statusOf(health)), ...trafficCells(activity)]
   })
   return section('Apps', [
-    table(['App', 'State', 'Requests, last 5 min', 'Failed', 'p95', 'Last hour'], await Promise.all(rows)),
+    table(['App', 'State', 'Requests, last 5 min', 'Failed requests', 'p95', 'Last hour'], await Promise.all(rows)),
     shown.length < healths.length && html`<p>${link('/apps', {}, `Show all ${healths.length} apps`)}</p>`,
   ])
 }
