@@ -18,7 +18,7 @@ import { hasEntities, newMembers } from '../../src/app/runtime/host/register.js'
 import { registryChange } from '../../src/app/runtime/routing/registry.js'
 import { entityIds } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Manifest, ManifestType } from '../../src/platform/deploy/manifest.js'
-import { readManifests } from '../../src/platform/deploy/releases.js'
+import { readManifests } from '../../src/platform/deploy/release-history.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import type { Activated, DeployContext, DeployOptions } from '../../src/platform/deploy/types.js'
 

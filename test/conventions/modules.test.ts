@@ -141,7 +141,7 @@ describe('imports between folders', () => {
 /** The layers of a folder, lowest first. Layers of the same level may not import each other. */
 const LEVELS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/store/replicas': [['base'], ['replica'], ['node'], ['requests', 'background'], ['loop']],
-  'src/app': [['model'], ['runtime'], ['http'], ['process'], ['index.ts', 'raw.d.ts']],
+  'src/app': [['model'], ['runtime'], ['http'], ['process'], ['index.ts', 'for-runners.ts', 'raw.d.ts']],
   'src/app/model/workflow': [
     ['api'],
     ['errors', 'rows'],
@@ -238,6 +238,34 @@ describe('layers', () => {
   it('the check detects two subfolders that import each other through different files', () => {
     const pair = [importing('node/x/a.ts', '../y/b.js'), importing('node/y/c.ts', '../x/d.js')]
     expect(subfolderCycles(pair)).toEqual([`${REPLICAS}/node/x -> ${REPLICAS}/node/y -> ${REPLICAS}/node/x`])
+  })
+})
+
+const RUNNERS_DOOR = 'src/app/for-runners.ts'
+
+/** Checks the files of src/platform that a runner's own process loads. Its children are programs of their own. */
+function importsPastRunnersDoor(files: readonly SourceFile[]): string[] {
+  const loaded = closure(files, 'src/platform/runner/node/service.ts', ({ typeOnly }) => !typeOnly)
+  return files
+    .filter(({ path }) => loaded.has(path) && isUnder(path, ['src/platform']))
+    .flatMap((source) =>
+      importsUnder('src/app', source)
+        .filter((target) => target !== RUNNERS_DOOR)
+        .map((target) => `${source.path} imports ${target}: export what it needs from ${RUNNERS_DOOR}`),
+    )
+}
+
+describe("a runner's own process", () => {
+  it('reaches the app layer through one module, which so lists what must stay compatible', () => {
+    expect(importsPastRunnersDoor(sources)).toEqual([])
+  })
+
+  it('is also checked in the files that it shares with deployers', () => {
+    const files = [
+      parseSource({ path: 'src/platform/runner/node/service.ts', text: "import { a } from '../../deploy/a.js'" }),
+      parseSource({ path: 'src/platform/deploy/a.ts', text: "import { b } from '../../app/model/b.js'" }),
+    ]
+    expect(importsPastRunnersDoor(files)).toEqual([expect.stringContaining('deploy/a.ts imports src/app/model/b.ts')])
   })
 })
 

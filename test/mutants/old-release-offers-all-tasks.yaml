@@ -4,7 +4,7 @@ killedBy:
   test: test/platform/deploy/releases
   title: an earlier release provides only the tasks that all later ones lack
 edits:
-  - file: src/platform/deploy/releases.ts
+  - file: src/platform/deploy/release-history.ts
     text: |-
       return [release, ids]
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/platform/runner/runner
   title: for the dead letters of a consumer, until that is dropped
 edits:
-  - file: src/platform/runner/next-due.ts
+  - file: src/app/runtime/diagnostics/next-due.ts
     text: |-
       return lag > missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/platform/runner/runner
   title: reports the backlog that does not fit its memory, deploys all the same, and shares it with a new runner
 edits:
-  - file: src/platform/runner/next-due.ts
+  - file: src/app/runtime/diagnostics/next-due.ts
     text: |-
       if (lanesIn(record).length > 0) return true
     replacement: |-

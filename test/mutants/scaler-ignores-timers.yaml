@@ -4,7 +4,7 @@ killedBy:
   test: test/platform/runner/runner
   title: will wake for a timer or message of note/a
 edits:
-  - file: src/platform/runner/next-due.ts
+  - file: src/app/runtime/diagnostics/next-due.ts
     text: |-
       this.#first(keys.index(shard, 'timers'), parseTimerKey),
     replacement: |-

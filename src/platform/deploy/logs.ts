@@ -9,8 +9,7 @@
  * The sum changes atomically with the batches, so retention reads only the keys that it deletes.
  */
 
-import { hasShape } from '../../app/runtime/base/row-shapes.js'
-import { LOG_AGE_MS_MAX } from '../../app/runtime/storage/error-groups.js'
+import { hasShape, LOG_AGE_MS_MAX } from '../../app/for-runners.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'

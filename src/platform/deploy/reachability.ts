@@ -1,5 +1,5 @@
 /** Says why a runner cannot pass its HTTP connections to a host on another machine. Pure. */
-import type { HostLoad } from '../../app/runtime/base/load.js'
+import type { HostLoad } from '../../app/for-runners.js'
 import type { PlannedHost, RunnerHeartbeat, RunnerRow } from './rows.js'
 
 type NamedRunner = RunnerRow & RunnerHeartbeat & { readonly name: string }

@@ -7,7 +7,7 @@
  * therefore arrive arbitrarily late, and needs neither a lock nor a grace period.
  */
 
-import type { RowKey } from '../../app/model/entity/rows.js'
+import type { RowKey } from '../../app/for-runners.js'
 import { deployKeys, parseCodeKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { corruptRelease, decodeIndex, type IndexedFile } from './file-index.js'

@@ -5,7 +5,7 @@
  * A runner of all apps has one registration and heartbeat, which the users of every app may read. So it keeps the details
  * of its hosts in a further row for each of their apps (decision 0230).
  */
-import { hasShape } from '../../app/runtime/base/row-shapes.js'
+import { hasShape } from '../../app/for-runners.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'
 import { deployKeys, parseRunnerKey } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'

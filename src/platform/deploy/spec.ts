@@ -1,6 +1,4 @@
-import { expectName } from '../../app/model/entity/definition.js'
-import { readChecked } from '../../app/runtime/base/row-shapes.js'
-import { beingDeletedError } from '../../app/runtime/routing/app-incarnation.js'
+import { beingDeletedError, expectName, readChecked } from '../../app/for-runners.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys, parseReleaseKey } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'

@@ -5,7 +5,7 @@ import { listingOf } from '../../app/model/workflow/views/listing.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
 import { readRunIfPresent } from './pinned-versions.js'
-import { readManifests, taskProviders } from './releases.js'
+import { readManifests, taskProviders } from './release-history.js'
 import { readSpec } from './spec.js'
 import type { AppStore } from './types.js'
 

@@ -1,9 +1,8 @@
 /** Decides whether an app needs hosts, and how many. Nothing here does I/O or reads a clock. */
 
-import type { HostLoad } from '../../app/runtime/base/load.js'
+import type { Due, HostLoad } from '../../app/for-runners.js'
 import type { Manifest } from '../deploy/manifest.js'
 import { isActive, type Plan } from '../deploy/rows.js'
-import type { Due } from './next-due.js'
 
 /** A wake key counts for this long. Waiting callers rewrite it every second. */
 const WAKE_VALID_MS = 5_000

@@ -1,9 +1,7 @@
-import { keys } from '../../app/model/entity/rows.js'
-import { readRegistry } from '../../app/runtime/routing/registry.js'
+import { type Due, DueReader, readRegistry, readRegistryVersion } from '../../app/for-runners.js'
 import type { Holdfast } from '../../client/types.js'
 import type { Manifest } from '../deploy/manifest.js'
 import type { Plan } from '../deploy/rows.js'
-import { type Due, DueReader } from './next-due.js'
 
 const RETRY_MS = 1_000
 /** After this many failed reads in a row the app is woken, so that one unreadable shard does not hold up the others. */
@@ -74,7 +72,7 @@ export class DueTracker {
   async #isStillVacant({ lostAt }: Plan, nowMs: number): Promise<boolean> {
     const vacancy = this.#vacancy
     if (vacancy === null || nowMs >= vacancy.untilMs || (lostAt !== null && nowMs < lostAt + LOST_HOST_MS)) return false
-    return (await this.#db.getEntry(keys.registryChanged(this.#app)))?.version === vacancy.registryVersion
+    return (await readRegistryVersion(this.#db, this.#app)) === vacancy.registryVersion
   }
 
   async #read(manifest: Manifest, { generation }: Plan, nowMs: number): Promise<void> {

@@ -1,4 +1,4 @@
-import { coalesced, every } from '../../app/runtime/base/timing.js'
+import { coalesced, every } from '../../app/for-runners.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'

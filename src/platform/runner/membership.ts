@@ -1,6 +1,4 @@
-import { hash } from '../../app/model/entity/rows.js'
-import { StoreContact } from '../../app/runtime/base/store-contact.js'
-import { coalesced } from '../../app/runtime/base/timing.js'
+import { coalesced, hash, StoreContact } from '../../app/for-runners.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'

@@ -1,4 +1,4 @@
-import type { HostLoad } from '../../app/runtime/base/load.js'
+import type { HostLoad } from '../../app/for-runners.js'
 import type { Holdfast } from '../../client/types.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import type { IndexedFile } from '../deploy/file-index.js'

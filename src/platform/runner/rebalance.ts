@@ -1,6 +1,6 @@
 /** Moves hosts to a runner that has joined or returned, so that they do not stay crowded on the others. Pure. */
 
-import { hash } from '../../app/model/entity/rows.js'
+import { hash } from '../../app/for-runners.js'
 import type { Plan, PlannedHost } from '../deploy/rows.js'
 import { hasLongTask, type Situation } from './demand.js'
 import type { RunnerViews } from './plan.js'

@@ -1,6 +1,5 @@
-import { messageOf } from '../../app/model/entity/calls/outcome.js'
-import { retryTransient } from '../../app/runtime/base/timing.js'
-import { noSuchRelease } from '../deploy/releases.js'
+import { messageOf, retryTransient } from '../../app/for-runners.js'
+import { noSuchRelease } from '../deploy/release-history.js'
 import { type AppSpec, isActive, isRunning, type PlannedHost, type ProcessReport, reservedMb } from '../deploy/rows.js'
 import type { AppState } from './app-state.js'
 import { GRACE_MS_MAX } from './demand.js'

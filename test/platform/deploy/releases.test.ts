@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Manifest } from '../../../src/platform/deploy/manifest.js'
-import { releasesToKeep, taskProviders } from '../../../src/platform/deploy/releases.js'
+import { taskProviders } from '../../../src/platform/deploy/release-history.js'
+import { releasesToKeep } from '../../../src/platform/deploy/releases.js'
 
 const withTasks = (...ids: string[]) => ({ tasks: ids.map((id) => ({ id })) }) as unknown as Manifest
 

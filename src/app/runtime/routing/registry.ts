@@ -38,6 +38,11 @@ export function registryChange(app: string): BatchOperation {
   return { put: keys.registryChanged(app), value: null, codec: 'msgpack' }
 }
 
+/** Reads only the version of the marker. Undefined if there is none, which tells nothing about the registry. */
+export async function readRegistryVersion(db: Holdfast, app: string): Promise<number | undefined> {
+  return (await db.getEntry(keys.registryChanged(app)))?.version
+}
+
 export async function readRegistry(db: Holdfast, app: string): Promise<Registry> {
   const hosts = new Map<string, RegisteredHost>()
   const entityTypes = new Map<string, EntityTypeRow>()

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import pidusage from 'pidusage'
-import { spawnNodeGroup } from '../../../app/process/process-group.js'
+import { spawnNodeGroup } from '../../../app/for-runners.js'
 import { serverRoot } from '../../../common/process/server-package.js'
 import type { LogCollector } from './log-collector.js'
 import { type FromChild, type ToChild, WATCHDOG_FD } from './protocol.js'

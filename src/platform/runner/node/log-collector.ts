@@ -1,6 +1,5 @@
 import { inspect } from 'node:util'
-import { maskSecrets } from '../../../app/model/entity/calls/masking.js'
-import { coalesced } from '../../../app/runtime/base/timing.js'
+import { coalesced, maskSecrets } from '../../../app/for-runners.js'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { TokenBucket } from '../../../common/base/token-bucket.js'
 import { LOG_LEVELS, type LogLine, sizeOfLine } from '../../deploy/logs.js'

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { messageOf } from '../../../app/model/entity/calls/outcome.js'
+import { messageOf } from '../../../app/for-runners.js'
 import { appendLogs, LOG_RETENTION, type LogLine, trimLogs } from '../../deploy/logs.js'
 import type { RunnerPorts } from '../ports.js'
 

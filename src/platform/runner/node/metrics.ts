@@ -1,5 +1,5 @@
 import { Counter, Gauge, Registry } from 'prom-client'
-import { renderTallies } from '../../../app/process/monitoring/tally-text.js'
+import { renderTallies } from '../../../app/for-runners.js'
 import type { AppDemand, Runner } from '../types.js'
 import type { HttpProxy } from './proxy.js'
 

@@ -3,7 +3,7 @@
  * A new connection would get through a firewall that has forgotten the old ones.
  */
 import { type AddressInfo, createServer, type Socket } from 'node:net'
-import { listenOn } from '../../../app/http/server.js'
+import { listenOn } from '../../../app/for-runners.js'
 import { listenOnPort, type PortRange } from '../../../common/process/port-range.js'
 import type { Probe } from '../ports.js'
 import { dial } from './dial.js'

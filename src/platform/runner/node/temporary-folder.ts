@@ -2,7 +2,7 @@ import { lstatSync, mkdtempSync, readdirSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { removeOnExit } from '../../../app/process/process-group.js'
+import { removeOnExit } from '../../../app/for-runners.js'
 
 const PREFIX = 'holdfast-runner-'
 const SOCKET = 'owner'

@@ -21,6 +21,7 @@ import {
 import { hostLabel } from '../../../model/entity/shard/host-name.js'
 import { LIMITER } from '../../../model/limit/protocol.js'
 import { SCHEDULER } from '../../../model/schedule/scheduler.js'
+import { isEntityTypeRow, readChecked } from '../../base/row-shapes.js'
 import { readAppRegistry } from '../../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../../routing/failure-detector.js'
 import { versionOfHost } from '../../routing/protocol-version.js'
@@ -74,6 +75,13 @@ export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
 /** Returns the records by shard number. A shard that no host has ever owned has none. */
 export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
   return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
+}
+
+/** Returns the highest version of an entity type that has claimed any of its shards, or 0. */
+export async function readClaimedVersion(db: Holdfast, app: string, type: string): Promise<number> {
+  const stored = await readChecked<EntityTypeRow>(db, keys.entityTypes(app, type), isEntityTypeRow)
+  const records = stored === undefined ? [] : await readShardRecords(db, { app, type, shards: stored.value.shards })
+  return Math.max(0, ...records.map((record) => record?.schemaVersion ?? 0))
 }
 
 /** Reads the first keys of one of a shard's indexes. */

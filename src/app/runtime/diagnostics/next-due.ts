@@ -1,11 +1,15 @@
 /**
  * Derives when an app next needs a host from the rows that are committed together with its work. A host therefore never
  * has to announce when it wants to be woken, which it could not do if it crashed.
+ *
+ * Runners call this, and may be older than the hosts that have written the rows. So these rows only gain optional fields.
  */
 
-import type { IndexCatalog } from '../../app/model/entity/indexes/catalog.js'
-import { hasIndexWork } from '../../app/model/entity/indexes/progress.js'
+import type { Holdfast } from '../../../client/types.js'
+import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
+import { hasIndexWork } from '../../model/entity/indexes/progress.js'
 import {
+  type EntityTypeRow,
   keys,
   parseBusyKey,
   parseRetentionKey,
@@ -14,23 +18,36 @@ import {
   type RowKey,
   type ShardKey,
   type ShardRecord,
-} from '../../app/model/entity/rows.js'
-import { lanesIn } from '../../app/model/entity/shard/listing.js'
-import { functionVersionOf } from '../../app/model/workflow/api/task-label.js'
-import { isFinished } from '../../app/model/workflow/state/run.js'
-import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
-import type { Registry } from '../../app/runtime/routing/registry.js'
-import { readConsumer } from '../../app/runtime/storage/inspect/consumers.js'
-import { readShardRecords, shardsOf } from '../../app/runtime/storage/inspect/lists.js'
-import { openRunsIn } from '../../app/runtime/storage/inspect/run-code.js'
-import type { Holdfast } from '../../client/types.js'
-import type { Manifest, ManifestType } from '../deploy/manifest.js'
+} from '../../model/entity/rows.js'
+import { lanesIn } from '../../model/entity/shard/listing.js'
+import { functionVersionOf } from '../../model/workflow/api/task-label.js'
+import { isFinished } from '../../model/workflow/state/run.js'
+import { needsExpiryBackfill } from '../owner/log-cleaner.js'
+import type { Registry } from '../routing/registry.js'
+import { readConsumer } from '../storage/inspect/consumers.js'
+import { readShardRecords, shardsOf } from '../storage/inspect/lists.js'
+import { openRunsIn } from '../storage/inspect/run-code.js'
 
 /** Expired data waits this long, so that one start of a host deletes a good amount of it. */
 const RETENTION_SLACK_MS = 3_600_000
 /** A consumer commits its offset whenever it runs, so each start to trim its own small log causes another one. */
 const CONSUMER_SLACK_MS = 7 * 86_400_000
 const CONCURRENT_SHARDS = 64
+
+/** An entity type, workflow or consumer, as a release declares it. */
+export interface DeclaredType extends EntityTypeRow {
+  readonly type: string
+  /** The age at which commits or finished runs are deleted, or null if they never are. */
+  readonly retentionMs: number | null
+  /** The idle time after which an entity is deleted, or null if it never is. */
+  readonly expireAfterMs: number | null
+}
+
+/** What the hosts of a release can do. */
+interface DeclaredWork {
+  readonly types: readonly DeclaredType[]
+  readonly tasks: readonly { readonly id: string }[]
+}
 
 /** An app's earliest work. `atMs` is a cluster time, 0 for work that is ready, or Infinity if there is no work. */
 export interface Due {
@@ -61,19 +78,19 @@ export class DueReader {
     this.#app = app
   }
 
-  /** Considers only the types in the manifest, because no host could do the work of a dropped one. */
-  async nextDue(manifest: Manifest, { entityTypes, indexes }: Registry, generation: number): Promise<Due> {
+  /** Considers only the declared types, because no host could do the work of a dropped one. */
+  async nextDue(declared: DeclaredWork, { entityTypes, indexes }: Registry, generation: number): Promise<Due> {
     let due = NOTHING_DUE
-    for (const declared of manifest.types) {
-      const stored = entityTypes.get(declared.type)
+    for (const declaredType of declared.types) {
+      const stored = entityTypes.get(declaredType.type)
       if (stored === undefined) continue
-      const type = { ...declared, shards: stored.shards }
+      const type = { ...declaredType, shards: stored.shards }
       if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
       const catalog = indexes.get(type.type)
       if (catalog !== undefined) due = earliest(due, await this.#readIndexes(type, catalog))
-      const hasFunction = manifest.tasks.some(({ id }) => functionVersionOf(type.type, id) !== null)
+      const hasFunction = declared.tasks.some(({ id }) => functionVersionOf(type.type, id) !== null)
       const replaying = { atMs: 0, reason: `replaying the open runs of ${type.type}` }
-      const keptMs = lifetimeMs(type, manifest, entityTypes)
+      const keptMs = lifetimeMs(type, declared, entityTypes)
       const reason = `deleting expired data of ${type.type}`
       const shards = shardsOf({ ...type, app: this.#app })
       while (shards.length > 0 && due.atMs > 0) {
@@ -90,13 +107,13 @@ export class DueReader {
   }
 
   /** A blocked build is not due. Only a call or a deploy can end it, and either starts a host. */
-  async #readIndexes(type: ManifestType, catalog: IndexCatalog): Promise<Due> {
+  async #readIndexes(type: DeclaredType, catalog: IndexCatalog): Promise<Due> {
     const records = await readShardRecords(this.#db, { ...type, app: this.#app })
     const isDue = catalog.dropped.length > 0 || records.some((record) => hasIndexWork(record?.indexes, catalog))
     return isDue ? { atMs: 0, reason: `updating the indexes of ${type.type}` } : NOTHING_DUE
   }
 
-  async #readConsumer(consumer: ManifestType): Promise<Due> {
+  async #readConsumer(consumer: DeclaredType): Promise<Due> {
     const { lag, missed, deadLetters } = await readConsumer(this.#db, { ...consumer, app: this.#app })
     if (deadLetters.length > 0) return { atMs: 0, reason: `retrying the dead letters of the consumer ${consumer.type}` }
     // Missed commits count as lag until an operator acknowledges them, but no host can consume them.
@@ -104,7 +121,7 @@ export class DueReader {
   }
 
   /** Reads the record before the indexes, because index entries move only from the record into rows. */
-  async #readShard({ type, category, expireAfterMs }: ManifestType, shard: ShardKey): Promise<ShardWork | null> {
+  async #readShard({ type, category, expireAfterMs }: DeclaredType, shard: ShardKey): Promise<ShardWork | null> {
     const record = await this.#db.get<ShardRecord>(keys.shardRecord(shard))
     if (record === undefined) return null
     const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs}`
@@ -152,7 +169,7 @@ function replayedGenerationOf(record: ShardRecord): number {
 
 function dueOfTimerEntry(
   { ms: atMs, id }: { ms: number; id: string },
-  { type, category }: Pick<ManifestType, 'type' | 'category'>,
+  { type, category }: Pick<DeclaredType, 'type' | 'category'>,
 ): Due {
   if (category === 'scheduler') return { atMs, reason: 'a schedule' }
   return { atMs, reason: `${atMs === 0 ? 'the callers who are present in' : 'a timer or message of'} ${type}/${id}` }
@@ -165,8 +182,8 @@ function lacksExpiryTimers(record: ShardRecord, expireAfterMs: number | null): b
 
 /** Returns the age at which a type's data wakes its app. A dropped consumer may hold it for its `retentionHold`. */
 function lifetimeMs(
-  { type, category, retentionMs }: ManifestType,
-  { types }: Manifest,
+  { type, category, retentionMs }: DeclaredType,
+  { types }: DeclaredWork,
   registered: Registry['entityTypes'],
 ) {
   const holdsMs = [...registered]
