@@ -66,6 +66,7 @@ const UNBRANDED_CLASSES = {
     'StepPromise',
     'TaskJob',
     'ThrottledError',
+    'UnknownFormatError',
     'UnstorableResultError',
   ],
   'created and tested by the CLI or the console': ['MalformedRowError'],

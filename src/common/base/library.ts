@@ -16,6 +16,7 @@ export const FIRST_APP_FORMAT = 8
 
 /** Compares two versions of Holdfast by major and minor. A patch release adds nothing that an app could depend on. */
 export function isNewerLibrary(version: string, other: string): boolean {
-  const minor = (text: string) => text.split('.', 2).join('.')
-  return minor(version).localeCompare(minor(other), 'en', { numeric: true }) > 0
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  const [otherMajor = 0, otherMinor = 0] = other.split('.').map(Number)
+  return major > otherMajor || (major === otherMajor && minor > otherMinor)
 }

@@ -20,7 +20,7 @@ function exchange(...envelopes: unknown[]) {
   const packr = new Packr({ useRecords: true })
   const received: Envelope[] = []
   let isClosed = false
-  const clock = { defer: (action: () => void) => action() }
+  const clock = { defer: (action: () => void) => action(), monotonicMs: () => 0 }
   const ports = { clock, limits: appLimits, versions: { seen: 0 }, logger: { log() {} } } as unknown as AppPorts
   const router = { receive: (_request, _version, respond) => respond(DONE) } as Router
   const host = { name: 'host', worker: { forget(_owner) {} } } as LocalHost
