@@ -127,7 +127,12 @@ function failingProblems(app: string, hosts: readonly Pick<HeartbeatRow, 'failin
   const failing = failingOperationsOf(hosts)
   if (failing.length === 0) return []
   return [
-    { app, kind: 'failing', count: failing.length, cause: `${describeFailing(failing)}; the app's log has the errors` },
+    {
+      app,
+      kind: 'failing',
+      count: failing.length,
+      cause: `${describeFailing(failing)}; the app's page in the console has the errors`,
+    },
   ]
 }
 

@@ -2,10 +2,15 @@
 
 import { hostLabel } from '../../app/model/entity/shard/host-name.js'
 import type { IndexStatus } from '../../app/model/index-types.js'
-import { describeFailing, failingOperationsOf } from '../../app/runtime/diagnostics/failing-operations.js'
+import {
+  describeErrorGroups,
+  describeFailing,
+  failingOperationsOf,
+} from '../../app/runtime/diagnostics/failing-operations.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
 import { HEARTBEAT_MS } from '../../app/runtime/routing/failure-detector.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
+import { readErrorGroups } from '../../app/runtime/storage/error-groups.js'
 import { describeBuild, describeRefresh, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { ASSIGNMENT_LEASE_MS } from './assignment.js'
@@ -45,7 +50,8 @@ export async function waitForRollout(
 ): Promise<string[]> {
   const { db, app, timeoutMs = WAIT_TIMEOUT_MS } = context
   const readStatus = async () => readAppStatus(db, app, await readClusterTime(context))
-  const { state, stateOfHosts, reason } = await readStatus()
+  const startedMs = await readClusterTime(context)
+  const { state, stateOfHosts, reason } = await readAppStatus(db, app, startedMs)
   const canRun = !CANNOT_RUN.includes(stateOfHosts)
   // Whoever stops an app, or sets a variable before its first deploy, needs no warning that it does not run.
   const isExpected = !isActivation && (state === 'stopped' || state === 'no release')
@@ -69,7 +75,7 @@ export async function waitForRollout(
   )
   if (outcome?.warnings !== undefined) {
     const unbuilt = canRun && isActivation ? await waitForIndexes(context) : []
-    const failing = canRun && isActivation ? await failureWarnings(context, changed) : []
+    const failing = canRun && isActivation ? await failureWarnings(context, changed, startedMs) : []
     return [...warnings, ...outcome.warnings, ...unbuilt, ...failing]
   }
   if (outcome !== undefined) throw await failureError(context, outcome.failure, isActivation)
@@ -109,8 +115,8 @@ async function readAwaitedIndex(context: DeployContext, changed: AppSpec): Promi
     ?.awaitedIndex
 }
 
-/** Returns a warning if operations are failing on the new hosts. */
-async function failureWarnings(context: DeployContext, changed: AppSpec): Promise<string[]> {
+/** Returns a warning if operations are failing on the new hosts, or have had a new kind of error since `startedMs`. */
+async function failureWarnings(context: DeployContext, changed: AppSpec, startedMs: number): Promise<string[]> {
   const { db, app } = context
   const readNewHosts = async () => {
     const { hosts } = await readAppRegistry(db, app)
@@ -125,9 +131,13 @@ async function failureWarnings(context: DeployContext, changed: AppSpec): Promis
     await poll({ ...context, timeoutMs: 2 * HEARTBEAT_MS }, haveReported)
   }
   const failing = failingOperationsOf(await readNewHosts())
-  if (failing.length === 0) return []
   const advice = `It stays active. See \`holdfast logs ${app}\`, then fix the cause or run \`holdfast rollback ${app}\``
-  return [`release ${changed.release} of ${app} is already failing: ${describeFailing(failing)}. ${advice}`]
+  const subject = `release ${changed.release} of ${app}`
+  if (failing.length > 0) return [`${subject} is already failing: ${describeFailing(failing)}. ${advice}`]
+  // With little traffic, the first seconds have too few calls for the rule on the share of failures.
+  const groups = await readErrorGroups(db, app)
+  const newGroups = groups.filter(({ first }) => first.release === changed.release && first.at >= startedMs)
+  return newGroups.length === 0 ? [] : [`${subject} has new errors: ${describeErrorGroups(newGroups)}. ${advice}`]
 }
 
 /** Waits briefly for the release's indexes, and returns a warning for each that is not up to date yet. */

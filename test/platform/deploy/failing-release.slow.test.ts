@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
 import { entity, RejectedError } from '../../../src/app/index.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
+import type { ErrorGroup } from '../../../src/app/runtime/storage/error-groups.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
+import { readClusterTime } from '../../../src/platform/deploy/waiting.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
 
@@ -53,6 +56,34 @@ it('the deploy of a fix is not blamed for the failures before it, and ends the p
     expect((await deployUnderTraffic(platform, new TypeError('a bug'), null)).warnings).toEqual([])
     expect(await problemsOf(platform)).toEqual([])
   }))
+
+it.each([
+  [
+    'names an error that is new in its release',
+    2,
+    [expect.stringMatching(/has new errors: TypeError in .* at cart.ts:12/)],
+  ],
+  ['is not blamed for an error that the previous release had too', 1, []],
+])('a deploy %s, however few the calls', (_, firstRelease, expected) =>
+  withRunner(async (platform) => {
+    await platform.deploy(programThat(null))
+    const deployed = platform.deploy(programThat(null))
+    await platform.until('the new host runs', () => platform.children().some(({ launch }) => launch.release === 2))
+    await platform.sleep(2_000)
+    const at = await readClusterTime(platform.context())
+    const group: ErrorGroup = {
+      operation: { kind: 'command', type: 'cart', name: 'add' },
+      name: 'TypeError',
+      line: 'cart.ts:12',
+      count: 1,
+      first: { at, release: firstRelease },
+      last: { at, release: 2 },
+      sample: { message: 'a bug', stack: '' },
+    }
+    await platform.db.put(keys.errorGroups(APP, 'a'), group)
+    expect((await deployed).warnings).toEqual(expected)
+  }),
+)
 
 it('a deploy does not warn about rejections', () =>
   withRunner(async (platform) => {

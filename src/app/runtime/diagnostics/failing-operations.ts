@@ -3,6 +3,7 @@
 import type { FailingOperation, HeartbeatRow } from '../../model/entity/rows.js'
 import { byLikelyCause, FAILURE_RULE } from '../base/failure-window.js'
 import { type OperationKind, OTHER } from '../base/operations.js'
+import type { ErrorGroup } from '../storage/error-groups.js'
 
 const NAMED_MAX = 3
 
@@ -41,9 +42,20 @@ export function failingOperationsOf(
 
 /** Returns a phrase such as "in the last 5 minutes, authenticate failed 20 of 20 times". */
 export function describeFailing(operations: readonly FailingOperation[]): string {
-  const phrases = operations.slice(0, NAMED_MAX).map(describeOne)
-  if (operations.length > NAMED_MAX) phrases.push(`and ${operations.length - NAMED_MAX} more`)
-  return `in the last ${FAILURE_RULE.windowMs / 60_000} minutes, ${phrases.join(', ')}`
+  return `in the last ${FAILURE_RULE.windowMs / 60_000} minutes, ${listFirstFew(operations, describeOne)}`
+}
+
+/** Returns a phrase such as "TypeError in the command add of cart at cart.ts:12". */
+export function describeErrorGroups(groups: readonly ErrorGroup[]): string {
+  const describe = ({ name, operation, line }: ErrorGroup) =>
+    `${name} in ${describeOperation(operation)}${line === '' ? '' : ` at ${line}`}`
+  return listFirstFew(groups, describe)
+}
+
+function listFirstFew<T>(items: readonly T[], describe: (item: T) => string): string {
+  const phrases = items.slice(0, NAMED_MAX).map(describe)
+  if (items.length > NAMED_MAX) phrases.push(`and ${items.length - NAMED_MAX} more`)
+  return phrases.join(', ')
 }
 
 /** Returns a phrase such as "the command add of cart". */

@@ -85,6 +85,7 @@ export async function appsSummary(request: ConsoleRequest, healths: readonly App
   })
   return section('Apps', [
     table(['App', 'State', 'Requests, last 5 min', 'Failed requests', 'p95', 'Last hour'], await Promise.all(rows)),
+    html`<p class="dim">The figures include hosts that have since been replaced, as by the deploy of a fix. The state does not.</p>`,
     shown.length < healths.length && html`<p>${link('/apps', {}, `Show all ${healths.length} apps`)}</p>`,
   ])
 }

@@ -71,7 +71,7 @@ ${sample.stack !== '' && html`<details><summary>Stack trace</summary><pre>${samp
 
 function titleOf({ operation, name, line }: ErrorGroup): Content {
   if (name === OTHER) return 'Other errors, of too many kinds at once to be told apart'
-  return html`<b>${name}</b> in ${describeOperation(operation)}${line !== '' && html` at <b>${line}</b>`}`
+  return html`<b><bdi>${name}</bdi></b> in ${describeOperation(operation)}${line !== '' && html` at <b>${line}</b>`}`
 }
 
 function occurrence({ at, release }: Occurrence): Content {
