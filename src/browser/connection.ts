@@ -130,11 +130,13 @@ export class Connection {
     }
   }
 
+  /** A later version of the server may send further kinds of messages, which are ignored. */
   #onMessage(link: Link, token: string, message: ServerMessage): void {
     if (link === this.#previous) return
     if (message.op === 'hello') this.#attach(link, token, message.caller)
     else if (message.op === 'move') void this.#open()
-    else if (message.op !== 'refused') this.#user.onResponse(message)
+    else if (message.op === 'reply' || message.op === 'update' || message.op === 'error') this.#user.onResponse(message)
+    else if (message.op !== 'refused') return
     else if (message.error.isRetryable) this.#retry()
     else this.#refuse(new ClientError(message.error), token)
   }

@@ -73,7 +73,7 @@ export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure,
  */
 async function requireAppPermission(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
   const { user, permissions } = await db.auth.whoAmI()
-  const granted = new Permissions(permissions)
+  const granted = Permissions.reported(permissions)
   if (granted.allowsApp('host', app, '*')) return undefined
   if (!isHost && granted.forApp(app).length > 0) return user
   const missing = isHost
@@ -85,7 +85,7 @@ async function requireAppPermission(db: Holdfast, app: string, isHost: boolean):
 /** Fails early, and names the permission, unless the user has it on all of the app. */
 export async function requirePermission(db: Holdfast, verb: AppVerb, app: string): Promise<void> {
   const { user, permissions } = await db.auth.whoAmI()
-  if (new Permissions(permissions).allowsApp(verb, app, '*')) return
+  if (Permissions.reported(permissions).allowsApp(verb, app, '*')) return
   const missing = formatAppPermission(verb, app, '*')
   throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks the permission ${missing}`)
 }

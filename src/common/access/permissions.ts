@@ -50,6 +50,11 @@ export class Permissions {
     for (const verb of KEY_VERBS) this.#spans[verb] = [...mergeSpans(this.#spans[verb])]
   }
 
+  /** Parses the permissions that a node has reported for a user. One that only a later version knows grants nothing here. */
+  static reported(texts: readonly string[]): Permissions {
+    return new Permissions(texts.filter((text) => new Permissions([]).#add(text)))
+  }
+
   /** Whether the verb is granted with any scope. */
   has(verb: Verb): boolean {
     return this.#verbs.has(verb) || this.#verbs.has('admin')

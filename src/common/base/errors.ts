@@ -192,6 +192,11 @@ export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(errorCatalogue, value)
 }
 
+/** Returns an error that another process has reported. A code that only a later version knows becomes `INTERNAL`. */
+export function withKnownCode(code: string, message: string): { code: ErrorCode; message: string } {
+  return isErrorCode(code) ? { code, message } : { code: 'INTERNAL', message: `${code}: ${message}` }
+}
+
 /** Optional details for constructing a {@link HoldfastError}. */
 export interface ErrorDetails {
   /** For `OVERLOADED`: the minimum number of milliseconds to wait before retrying. */

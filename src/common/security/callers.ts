@@ -58,7 +58,10 @@ export class CallerAuthenticator {
       throw new HoldfastError('OVERLOADED', 'too many callers are waiting for authentication; retry later')
     const leased = new LeasedCache(this.#clock, async () => {
       const answer = await this.#verify(claim)
-      return { value: { ...answer, permissions: new Permissions(answer.permissions) }, expiresInMs: answer.expiresInMs }
+      return {
+        value: { ...answer, permissions: Permissions.reported(answer.permissions) },
+        expiresInMs: answer.expiresInMs,
+      }
     })
     const ended = () => this.#pending--
     this.#pending++

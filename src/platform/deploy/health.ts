@@ -54,7 +54,7 @@ export function readPermissionOf(db: Holdfast): HealthQuery['mayRead'] {
 
 export async function permissionsOf(db: Holdfast): Promise<Permissions> {
   if (connectionOf(db).credentials.certs === undefined) return Permissions.UNLIMITED
-  return new Permissions((await db.auth.whoAmI()).permissions)
+  return Permissions.reported((await db.auth.whoAmI()).permissions)
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Converts between outcomes and what handlers return or throw. */
 
 import { brandClass } from '../../../../common/base/brand.js'
-import { type ErrorCode, HoldfastError } from '../../../../common/base/errors.js'
+import { type ErrorCode, HoldfastError, withKnownCode } from '../../../../common/base/errors.js'
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from './error-tree.js'
 import { maskDetails, maskSecrets } from './masking.js'
 import { ThrottledError } from './visitor.js'
@@ -66,8 +66,9 @@ export function unwrapOutcome(outcome: Outcome): unknown {
   if ('isMissing' in outcome) throw new MissingEntityError(outcome.details)
   if ('rejected' in outcome) throw new RejectedError(outcome.rejected, outcome.details)
   if ('isThrottled' in outcome) throw new ThrottledError(outcome.message)
-  if ('failed' in outcome) throw new HoldfastError(outcome.failed, outcome.message)
-  return outcome.reply
+  if (!('failed' in outcome)) return outcome.reply
+  const { code, message } = withKnownCode(outcome.failed, outcome.message)
+  throw new HoldfastError(code, message)
 }
 
 export function rejectionOutcome(error: RejectedError): Outcome {

@@ -19,7 +19,7 @@ export async function readAppUser(app: string): Promise<AppUser | null> {
   try {
     const db = await connect()
     const { user, permissions } = await db.auth.whoAmI().finally(() => db.close())
-    return { name: user, granted: new Permissions(permissions) }
+    return { name: user, granted: Permissions.reported(permissions) }
   } catch (error) {
     if (!(error instanceof HoldfastError && error.code === 'UNAUTHENTICATED')) throw error
     const advice = `If the app has no user yet, run \`${grantCommand(app, [`host:${app}`])}\` as an admin`
