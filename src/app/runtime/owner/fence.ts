@@ -71,7 +71,9 @@ export class Fence {
       this.#sequence = found?.value.sequence ?? 0
       this.#recordVersion = found?.version ?? 0
       this.summary = new ShardSummary(this.#shard, found?.value)
-      const conflict = await this.#tryCommit([])
+      // A host that was frozen during an upgrade learns only after its claim that it is too old for the app. So the claim
+      // keeps the fields that this version does not know.
+      const conflict = await this.#tryCommit([], found?.value)
       if (conflict === null) return
       found = conflict
     }
@@ -95,10 +97,11 @@ export class Fence {
   }
 
   /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
-  async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
+  async #tryCommit(rows: readonly RowWrite[], kept?: ShardRecord): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
     this.#sequence++
     const record: ShardRecord = {
+      ...kept,
       claimId: this.claimId,
       sequence: this.#sequence,
       schemaVersion: this.#schemaVersion,

@@ -1,7 +1,7 @@
 // A host must store and send nothing in an app whose format it does not know, however it comes to meet one.
 import { describe, expect, it } from 'vitest'
 import { checkApp, deleteApp } from '../../../../src/app/index.js'
-import { keys } from '../../../../src/app/model/entity/rows.js'
+import { keys, type ShardRecord, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { HOST_PROTOCOL_VERSION } from '../../../../src/app/runtime/base/messages.js'
 import { readRegistry, registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import { PROTOCOL } from '../../../../src/browser/protocol.js'
@@ -103,5 +103,17 @@ describe('a host that meets a later format', () => {
       const handle = host!.entity(List, 'a').withOptions({ timeout: '2s' })
       expect(await errorOf(handle.add(1))).not.toBe('no error')
       expect(await revisions()).toBe(0)
+    }))
+
+  it('keeps what the later format has added to the record of a shard that it tries to take', () =>
+    scenario({}, async ({ cluster, hosts: [host] }) => {
+      const key = keys.shardRecord({ app: 'test', type: 'list', number: shardNumber('a', 4) })
+      host!.pause()
+      await raiseFormat(cluster.db)
+      const record: ShardRecord = { claimId: 'newer.1', sequence: 1, schemaVersion: 1 }
+      await cluster.db.put(key, { ...record, addedTotal: 7 }, { codec: 'msgpack' })
+      host!.resume()
+      await errorOf(host!.entity(List, 'a').withOptions({ timeout: '2s' }).add(1))
+      expect(await cluster.db.get(key)).toMatchObject({ sequence: 2, addedTotal: 7 })
     }))
 })
