@@ -27,8 +27,11 @@ export async function pauseRecoveredApps(
       const numbers = Object.entries({ restoredAtMs, firstGeneration, format }).filter(
         ([, each]) => typeof each === 'number',
       )
-      const home = { cluster: cluster.toWellFormed(), ...Object.fromEntries(numbers) }
-      const pause = (pausedBy: HomeRow['pausedBy']) => db.put(key, { ...home, pausedBy }, { ...call, codec: 'msgpack' })
+      const essentials = { cluster: cluster.toWellFormed(), ...Object.fromEntries(numbers) }
+      const put = (home: HomeRow) => db.put(key, home, { ...call, codec: 'msgpack' })
+      // A later version may have added fields. But the app itself may have added some that cannot be stored again.
+      const pause = (pausedBy: NonNullable<HomeRow['pausedBy']>) =>
+        put({ ...value, pausedBy }).catch(() => put({ ...essentials, pausedBy }))
       await pause('recovery')
       const epoch = await db.getEntry(appKeys.epoch((key as readonly unknown[]).at(-1) as string), call)
       if (value.pausedBy === undefined && (epoch?.version ?? 0) > lastSurviving) await pause('recovery under load')

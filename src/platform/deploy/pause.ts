@@ -1,6 +1,7 @@
 /** Pauses and resumes an app, whether it is deployed or has self-managed hosts (decision 0144). */
 
 import { mayRepeatWork, type Pause, readHome } from '../../app/runtime/routing/home.js'
+import { readRegistry } from '../../app/runtime/routing/registry.js'
 import { type DueWork, readDueWork } from '../../app/runtime/storage/inspect/due-work.js'
 import { readHosts } from '../../app/runtime/storage/inspect/lists.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
@@ -66,16 +67,18 @@ export async function previewResume(context: DeployContext): Promise<ResumePrevi
 export async function resumeApp(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const cluster = await clusterIdOf(db)
-  const { home = { cluster: '' }, version, pause } = await readHome(db, app)
+  const { home: stored, version, pause } = await readHome(db, app)
+  // A copy may lack its home, from which runners learn the format.
+  const home: HomeRow = stored ?? { cluster: '', format: (await readRegistry(db, app)).format.number }
+  const { pausedBy: _, ...rest } = home
   const resumed: HomeRow = {
+    ...rest,
     cluster,
-    ...(home.format !== undefined && { format: home.format }),
     ...(mayRepeatWork(pause) && { restoredAtMs: await readClusterTime(context) }),
   }
   const isDeployedCopy = home.cluster !== cluster && (await hasDeployment(context))
   if (isDeployedCopy) return resumeDeployedCopy(context, resumed, version)
-  const { pausedBy: _, ...rest }: HomeRow = home
-  const isWritten = await tryWriteHome(context, { ...rest, ...resumed }, version)
+  const isWritten = await tryWriteHome(context, resumed, version)
   if (!isWritten) throw overtakenError(app)
   await waitForHosts(context, { isPaused: false })
   return []

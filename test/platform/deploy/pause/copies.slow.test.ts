@@ -4,6 +4,7 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { deployKeys } from '../../../../src/common/base/app-keys.js'
 import type { NodeId } from '../../../../src/common/base/ids.js'
+import { APP_FORMAT } from '../../../../src/common/base/library.js'
 import { deleteDeployedApp } from '../../../../src/platform/deploy/delete-app.js'
 import { updateEnv } from '../../../../src/platform/deploy/operations.js'
 import { pauseApp, previewResume, resumeApp } from '../../../../src/platform/deploy/pause.js'
@@ -23,6 +24,11 @@ async function startOriginal(hosting: Hosting, nodes = 1): Promise<Site> {
   return site
 }
 
+function addToHome({ cluster, db }: Site, fields: object): Promise<unknown> {
+  const key = deployKeys.home(APP)
+  return cluster.run(async () => db.put(key, { ...(await db.get<object>(key)), ...fields }))
+}
+
 async function copyRows(hosting: Hosting, without: readonly unknown[] = []): Promise<Site> {
   const original = await startOriginal(hosting)
   const all = await original.cluster.run(() => readAllRows(original.db))
@@ -38,15 +44,18 @@ async function copyRows(hosting: Hosting, without: readonly unknown[] = []): Pro
   return copy
 }
 
-async function restoreBackup(hosting: Hosting): Promise<Site> {
-  const { cluster } = await startOriginal(hosting)
+async function restoreBackup(hosting: Hosting, homeFields?: object): Promise<Site> {
+  const original = await startOriginal(hosting)
+  if (homeFields) await addToHome(original, homeFields)
+  const { cluster } = original
   const backups = new BackupWorkload(cluster, new SeededRandom(1))
   await cluster.run(() => backups.backup().snapshot({ isFull: true }))
   return new Site(await startRestoredCluster(cluster, backups, { version: null, seed: 2 }))
 }
 
-async function recoverQuorum(hosting: Hosting): Promise<Site> {
+async function recoverQuorum(hosting: Hosting, homeFields?: object): Promise<Site> {
   const site = await startOriginal(hosting, 3)
+  if (homeFields) await addToHome(site, homeFields)
   site.killApp()
   for (const node of site.cluster.nodes.slice(1)) node.kill()
   await site.cluster.runFor(10_000)
@@ -93,6 +102,27 @@ describe.each(HOSTINGS)('a %s app', (hosting) => {
       expect(site.provider.calls.filter(({ key }) => key !== 'live')).toEqual([])
     }, RUN_MS_MAX)
   })
+})
+
+it.each([
+  ['a restore', restoreBackup],
+  ['a lost majority', recoverQuorum],
+])('the home keeps the fields of a later version after %s and a resume', async (_, make) => {
+  const site = await make('deployed', { addedField: ['eu'] })
+  await site.cluster.run(async () => {
+    await site.startHosting('deployed')
+    await resumeApp(site.context())
+    expect(await site.db.get(deployKeys.home(APP))).toMatchObject({ addedField: ['eu'] })
+  }, RUN_MS_MAX)
+})
+
+it('a copy without its home row gets its format back, for the runners', async () => {
+  const site = await copyRows('deployed', [deployKeys.home(APP)])
+  await site.cluster.run(async () => {
+    await site.startHosting('deployed')
+    await resumeApp(site.context())
+    expect(await site.db.get(deployKeys.home(APP))).toMatchObject({ format: APP_FORMAT })
+  }, RUN_MS_MAX)
 })
 
 it('a recovery says so if a host has taken up work before it could pause the app', async () => {
