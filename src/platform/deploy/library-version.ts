@@ -35,6 +35,17 @@ export function whyTooOld(runner: RunnerVersion, { releaseVersion, format = FIRS
   return `it has Holdfast ${libraryVersion}, and the active release was built for ${releaseVersion}; ${advice}`
 }
 
+/** Says why a release must not become active again, if each of these runners is too old for it. Otherwise returns null. */
+export function whyNoRunnerCanRun(
+  releaseVersion: string | undefined,
+  runners: readonly (RunnerVersion & Pick<RunnerHeartbeat, 'isDraining'>)[],
+): string | null {
+  const staying = runners.filter(({ isDraining }) => !isDraining)
+  if (releaseVersion === undefined || staying.length === 0) return null
+  if (staying.some(({ libraryVersion }) => !isNewerLibrary(releaseVersion, libraryVersion))) return null
+  return `was built for Holdfast ${releaseVersion}, and all runners of the app are older`
+}
+
 /** Says why a runner can start no host of an app, and what to do. Returns null if it can. */
 export function whyCannotHost(runner: RunnerVersion & Pick<RunnerHeartbeat, 'isReplaced'>, needs: VersionNeeds) {
   if (!runner.isReplaced) return whyTooOld(runner, needs)

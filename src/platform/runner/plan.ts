@@ -13,6 +13,7 @@ const RECOVERY = { marginMs: 2_000, maxMs: 10_000 }
 
 /** A live runner of the app. */
 export interface RunnerView {
+  /** Minus infinity if the runner can start no host of the app, however much memory it gets. */
   readonly freeMb: number
   /** Infinity if the runner cannot tell. */
   readonly idleCores: number
@@ -186,7 +187,7 @@ class Planner {
       isUnused(this.#situation, id) &&
       this.#freeMb.get(runner)! + memoryMb + subprocessMb(id) >= manifest.settings.memoryMb
     const dispensable = outdated.filter((host) => ready + outdated.length > 1 || isReplaceable(host))
-    if (isBlocked) this.#stop(dispensable.slice(0, 1))
+    if (isBlocked && this.#canMemoryHelp) this.#stop(dispensable.slice(0, 1))
   }
 
   /** Runs one host of each earlier release whose tasks are in demand. */
@@ -203,6 +204,11 @@ class Planner {
       else if (isNeeded && this.plan.served === this.plan.generation) this.#maybeStart({ release, memoryMb, tasks })
     }
     this.#stop(active.filter((host) => !kept.includes(host)))
+  }
+
+  /** If no runner can host the app, neither it nor any other app must give up a host to make room. */
+  get #canMemoryHelp(): boolean {
+    return [...this.#runners.values()].some(({ freeMb }) => freeMb > Number.NEGATIVE_INFINITY)
   }
 
   #isCurrent({ generation, runner, isMoving }: PlannedHost): boolean {
@@ -239,7 +245,8 @@ class Planner {
           lastCrash(a) - lastCrash(b) || isBusy(a) - isBusy(b) || hostsOn(a) - hostsOn(b) || bMb - aMb,
       )
     if (best === undefined) {
-      this.plan = { ...plan, unplaced: plan.unplaced + 1, starvedMb: isFirst ? wanted.memoryMb : plan.starvedMb }
+      const starvedMb = isFirst && this.#canMemoryHelp ? wanted.memoryMb : plan.starvedMb
+      this.plan = { ...plan, unplaced: plan.unplaced + 1, starvedMb }
       return
     }
     const [runner, freeMb] = best

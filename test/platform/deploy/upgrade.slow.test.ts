@@ -46,7 +46,7 @@ it('does not roll a crashing release back to one of 0.5', () =>
     const manifest = { ...(await platform.deploy(program())).manifest, libraryVersion: '0.5' }
     const failure = { generation: 2, release: 2, error: 'boom', at: 0, rolledBackTo: null, obstacle: null }
     const plan = { ...EMPTY_PLAN, generation: 2, served: 1, healthyRelease: 1 }
-    const failed = { spec: EMPTY_SPEC, plan, failure, manifests: new Map([[1, manifest]]) }
+    const failed = { spec: EMPTY_SPEC, plan, failure, manifests: new Map([[1, manifest]]), runners: [] }
     expect((await planRollback(platform.context(), failed)).failure).toMatchObject({
       rolledBackTo: null,
       obstacle: expect.stringContaining('no longer supported'),
