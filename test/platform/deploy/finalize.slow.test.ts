@@ -1,6 +1,6 @@
 // `finalizeUpgrade` and runners among several versions. The real next version is in jepsen-like-tests/runs/rolling-upgrade.
 import { describe, expect, it } from 'vitest'
-import { workflow } from '../../../src/app/index.js'
+import { deleteApp, workflow } from '../../../src/app/index.js'
 import { type HostRow, keys } from '../../../src/app/model/entity/rows.js'
 import { readHome } from '../../../src/app/runtime/routing/home.js'
 import { readRegistry, registryChange } from '../../../src/app/runtime/routing/registry.js'
@@ -92,6 +92,38 @@ describe('finalizing', () => {
       expect(await errorOf(finalizeUpgrade(platform.context()))).toMatch('upgrade the command line tool')
     }, NEXT_RUNNER),
   )
+
+  it('leaves nothing behind in an app that is deleted after its checks', () =>
+    withCluster(async (platform) => {
+      await (await platform.hosts.add('host', SITE)).close()
+      let deleted: Promise<unknown> | undefined
+      const db = intercept(platform.db, (method) => {
+        if (method !== 'batch') return undefined
+        deleted ??= deleteApp(platform.db, 'site')
+        return deleted
+      })
+      expect(await errorOf(finalizeUpgrade({ ...platform.context('site'), db }, NEXT))).toMatch(/^NOT_FOUND/)
+      expect(await platform.db.get(keys.format('site'))).toBeUndefined()
+    }))
+
+  it('gives up if the runner of another app keeps announcing changes', () =>
+    withRunner(async (platform) => {
+      await deployAndSleep(platform)
+      const announce = () => platform.db.put(deployKeys.runnersChanged(), null)
+      const db = intercept(platform.db, (method) => method === 'batch' && announce())
+      const context = { ...platform.context(), db, timeoutMs: 2_000 }
+      expect(await errorOf(finalizeUpgrade(context, NEXT))).toMatch(/^UNAVAILABLE: .*keep joining/)
+    }, NEXT_RUNNER))
+
+  it('corrects a wrong format in the home, which keeps the runners away', () =>
+    withRunner(async (platform, machine) => {
+      await deployAndSleep(platform)
+      const { home } = await readHome(platform.db, APP)
+      await platform.db.put(deployKeys.home(APP), { ...home, format: NEXT.format })
+      await finalizeUpgrade(platform.context())
+      await platform.sleep(2_000)
+      expect(await whyNotReady(machine)).toBeNull()
+    }))
 
   it('keeps a pause, and a resume keeps the format', () =>
     withRunner(async (platform) => {
