@@ -9,6 +9,7 @@ import {
   type ShardKey,
 } from '../../src/app/model/entity/rows.js'
 import { checkedValue, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
+import { expectKnownFormatRow } from '../../src/app/runtime/routing/app-format.js'
 import type { IncarnationRow } from '../../src/app/runtime/routing/app-incarnation.js'
 import { keyGroupsUnder } from '../../src/app/runtime/storage/app-deletion.js'
 import { shardsOf } from '../../src/app/runtime/storage/inspect/lists.js'
@@ -52,6 +53,7 @@ export async function findSources(
 ): Promise<ExportSource[]> {
   if ((await snapshot.get<IncarnationRow>(keys.incarnation(app)))?.isDeleting)
     throw new HoldfastError('FAILED_PRECONDITION', `the app ${app} is partly deleted; export it from a restored backup`)
+  expectKnownFormatRow(app, await snapshot.get(keys.format(app)))
   const sources = await appSources(db, snapshot, app)
   for (const name of tables ?? (await tableNames(snapshot))) {
     if ((await snapshot.getEntry([TABLE_KEY_TAG, name, 'schema'])) === undefined)

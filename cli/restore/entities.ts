@@ -12,6 +12,7 @@ import { decode } from '../../src/app/model/entity/values/values.js'
 import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
 import { hasShape, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
+import { expectKnownFormatRow } from '../../src/app/runtime/routing/app-format.js'
 import { readRegistry } from '../../src/app/runtime/routing/registry.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -51,14 +52,17 @@ export async function warnOfConsumers(
   }
 }
 
-export function registrationKeyOf({ app, type }: EntityPrefix): Key {
-  return encodeKey(keys.entityTypes(app, type))
+/** Returns the keys of the type's registration, and of its app's format. */
+export function registryKeysOf({ app, type }: EntityPrefix): [registration: Key, format: Key] {
+  return [encodeKey(keys.entityTypes(app, type)), encodeKey(keys.format(app))]
 }
 
-/** Returns the span of the selected logs in each shard. The extract must have the type's registration. */
+/** Returns the span of the selected logs in each shard. The extract must have the rows of `registryKeysOf`. */
 export async function logSpansOf(extract: BackupExtract, selected: EntityPrefix): Promise<KeySpan[]> {
   const { app, type, idPrefix } = selected
-  const registration = await extract.get(registrationKeyOf(selected))
+  const [registrationKey, formatKey] = registryKeysOf(selected)
+  const [registration, format] = await Promise.all([extract.get(registrationKey), extract.get(formatKey)])
+  if (format !== null) expectKnownFormatRow(app, decode(format.value))
   if (registration === null) return []
   const row = decode<EntityTypeRow>(registration.value)
   if (!hasShape(row, isEntityTypeRow))

@@ -5,7 +5,7 @@ import { keySpan } from '../../src/common/base/span.js'
 import type { BackupExtract } from '../../src/server/backup/extract.js'
 import { type AppCommandOptions, findTypes, withApp } from '../admin/apps.js'
 import type { Terminal } from '../output/terminal.js'
-import { entityItems, logSpansOf, registrationKeyOf, warnOfConsumers } from './entities.js'
+import { entityItems, logSpansOf, registryKeysOf, warnOfConsumers } from './entities.js'
 import { KeyRestorer } from './keys.js'
 import { protectLongerNames } from './longer-names.js'
 import type { Selectors } from './selectors.js'
@@ -57,7 +57,7 @@ export async function restoreData(restore: DataRestore): Promise<void> {
   if (selectors.keys.length > 0) restore.terminal.note(ERASED_KEYS)
 
   const keys = new KeyRestorer(db, extract)
-  await extract.load([...selectors.keys.map(({ span }) => span), ...entities.map(registrationKeyOf).map(keySpan)])
+  await extract.load([...selectors.keys.map(({ span }) => span), ...entities.flatMap(registryKeysOf).map(keySpan)])
   const logSpans = await Promise.all(entities.map((each) => logSpansOf(extract, each)))
   await extract.load(logSpans.flat())
   for (const { span } of selectors.keys) await keys.loadUploads(span)

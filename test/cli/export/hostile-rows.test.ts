@@ -5,7 +5,9 @@ import { logSpansOf } from '../../../cli/restore/entities.js'
 import { type EntityTypeRow, keys } from '../../../src/app/model/entity/rows.js'
 import { encode } from '../../../src/app/model/entity/values/values.js'
 import { readConsumer } from '../../../src/app/runtime/storage/inspect/consumers.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
 import type { Holdfast } from '../../../src/client/index.js'
+import { APP_FORMAT } from '../../../src/common/base/library.js'
 import type { BackupExtract } from '../../../src/server/backup/extract.js'
 import { simulate } from '../../../src/testing/index.js'
 
@@ -38,6 +40,22 @@ describe.each([2 ** 40, 'many'])('a type with %s shards', (shards) => {
   it('is refused in a backup', async () => {
     const extract = { get: async () => ({ value: encode(row) }) } as unknown as BackupExtract
     await expect(logSpansOf(extract, { app: APP, type: 'customer', idPrefix: '' })).rejects.toMatchObject(MALFORMED)
+  })
+})
+
+describe('an app in a later format', () => {
+  const REFUSAL = /the app crm has format .*upgrade Holdfast/
+
+  it('is refused by an export', () =>
+    readWithRow(TYPE, async (db) => {
+      await db.put(keys.format(APP), APP_FORMAT + 1)
+      await expect(startExport(db)).rejects.toThrow(REFUSAL)
+    }))
+
+  it('is refused in a backup', async () => {
+    const get = async (key: string) => ({ value: encode(key === encodeKey(keys.format(APP)) ? APP_FORMAT + 1 : TYPE) })
+    const extract = { get } as unknown as BackupExtract
+    await expect(logSpansOf(extract, { app: APP, type: 'customer', idPrefix: '' })).rejects.toThrow(REFUSAL)
   })
 })
 

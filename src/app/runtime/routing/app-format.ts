@@ -80,6 +80,16 @@ async function readFormat(db: Holdfast, app: string): Promise<StoredFormat> {
   return entry === undefined ? NO_FORMAT : { number: entry.value, version: entry.version }
 }
 
+/**
+ * For a tool that copies an app's rows elsewhere. It would silently leave out or misread what a later format has changed.
+ * `value` is that of the format's row, if there is one.
+ *
+ * @throws UnknownFormatError
+ */
+export function expectKnownFormatRow(app: string, value: unknown): void {
+  if (typeof value === 'number' && value > APP_FORMAT) throw new UnknownFormatError(app, value)
+}
+
 function expectKnown(app: string, stored: StoredFormat): StoredFormat {
   if (stored.number > APP_FORMAT) throw new UnknownFormatError(app, stored.number)
   return stored
