@@ -7,6 +7,7 @@
  * `live field score`.
  */
 
+import type { BatchOperation } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import {
   type ConsumerDefinition,
@@ -15,6 +16,8 @@ import {
   isConsumer,
 } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
+import { EMPTY_CATALOG, INDEX_FORMAT, type IndexCatalog } from '../../model/entity/indexes/catalog.js'
+import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
@@ -30,6 +33,7 @@ import { cloneValue, expectSynchronous } from '../../model/entity/values/values.
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { RUN_FORMAT_MIN } from '../../model/workflow/rows/run-format.js'
 import type { AppPorts } from '../base/ports.js'
+import { isIndexCatalog, readChecked } from '../base/row-shapes.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
@@ -57,9 +61,10 @@ export async function registerEntityType(
 ): Promise<EntityDefinition> {
   const { category, type, schemaVersion } = declared
   const key = keys.entityTypes(app, type)
-  const [entry, salt] = await Promise.all([
+  const [entry, salt, catalogWrites] = await Promise.all([
     ports.db.getEntry<EntityTypeRow>(key),
     category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
+    category === 'entity' || category === 'workflow' ? catalogFormatWrites(ports, app, type) : [],
   ])
   const definition = await withStoredShards(ports, app, declared, entry?.value)
   const { shards } = definition
@@ -126,7 +131,7 @@ export async function registerEntityType(
   if (salt) hosted = withSalt(hosted, salt)
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
-  if (!replacesRow && !hasNewMigration) return hosted
+  if (!replacesRow && !hasNewMigration && catalogWrites.length === 0) return hosted
   const row: EntityTypeRow = {
     ...(replacesRow ? current : stored),
     ...(backfills && { backfills }),
@@ -141,6 +146,7 @@ export async function registerEntityType(
       { check: key, ifVersion: entry?.version ?? 0 },
       { check: keys.deletedConsumer(app, type), ifAbsent: true },
       { put: key, value: row, codec: 'msgpack' },
+      ...catalogWrites,
       registryChange(app),
     ])
     return hosted
@@ -149,6 +155,15 @@ export async function registerEntityType(
     // The row has changed since we read it, or a consumer of this name was deleted meanwhile. Compare again.
     return registerEntityType(ports, app, declared)
   }
+}
+
+/** Returns the write that keeps the hosts of 0.6.0 away from a type, unless that is done. See `INDEX_FORMAT`. */
+async function catalogFormatWrites({ db }: RegistrationPorts, app: string, type: string): Promise<BatchOperation[]> {
+  const key = indexKeys.catalog(app, type)
+  const entry = await readChecked<IndexCatalog>(db, key, isIndexCatalog)
+  if (entry !== undefined && entry.value.format >= INDEX_FORMAT) return []
+  const value: IndexCatalog = { ...(entry?.value ?? EMPTY_CATALOG), format: INDEX_FORMAT }
+  return [{ put: key, value, codec: 'msgpack', ifVersion: entry?.version ?? 0 }]
 }
 
 /** Decides a type's number of shards if its code leaves that open: the stored number, and otherwise the default. */

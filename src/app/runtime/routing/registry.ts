@@ -5,7 +5,7 @@
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { isCount } from '../../../common/base/checks.js'
 import { FIRST_APP_FORMAT } from '../../../common/base/library.js'
-import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
+import { type IndexCatalog, isInUse } from '../../model/entity/indexes/catalog.js'
 import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { type EntityTypeRow, type HostRow, keys, parseRegistryKey } from '../../model/entity/rows.js'
 import { checkedValue, isEntityTypeRow, isHostRow, isIndexCatalog } from '../base/row-shapes.js'
@@ -55,7 +55,10 @@ export async function readRegistry(db: Holdfast, app: string): Promise<Registry>
     const { key, version } = entry
     if (!isRegistryKey(key)) continue
     const { table, name } = parseRegistryKey(key)
-    if (table === 'hostedIndexes') indexes.set(name, checkedValue(entry, isIndexCatalog))
+    if (table === 'hostedIndexes') {
+      const catalog = checkedValue<IndexCatalog>(entry, isIndexCatalog)
+      if (isInUse(catalog)) indexes.set(name, catalog)
+    }
     if (table === 'hostedTypes') entityTypes.set(name, checkedValue(entry, isEntityTypeRow))
     if (table === 'hostedVersions' && name === 'format') format = { number: checkedValue(entry, isCount), version }
     if (table === 'hosts') hosts.set(name, { ...checkedValue<HostRow>(entry, isHostRow), version })

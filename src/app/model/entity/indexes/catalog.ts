@@ -8,8 +8,11 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { isEqualValue } from '../values/equality.js'
 import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
 
-/** Covers all rows of a type's indexes. Raise it if an earlier release would maintain them wrongly. */
-const INDEX_FORMAT = 1
+/**
+ * Formats 1 and 2 have the same rows. Hosts of 0.6.0 ignore the format of an app, but do not start if the catalog of one of
+ * their types has another format than 1. So a type gets a catalog of format 2 even if it has no index (decision 0117).
+ */
+export const INDEX_FORMAT = 2
 /** There is room for the indexes of the current release, the previous one, and one whose hosts are still running. */
 const REGISTERED_INDEXES_MAX = 3 * DECLARED_INDEXES_MAX
 
@@ -54,9 +57,14 @@ export const EMPTY_CATALOG: IndexCatalog = {
 }
 
 export function expectIndexFormat(type: string, { format }: IndexCatalog): void {
-  if (format === INDEX_FORMAT) return
-  const problem = `the indexes of ${type} are stored in format ${format}, but this release reads format ${INDEX_FORMAT}`
+  if (format <= INDEX_FORMAT) return
+  const problem = `the indexes of ${type} are stored in format ${format}, but this release reads formats up to ${INDEX_FORMAT}`
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade Holdfast in this process`)
+}
+
+/** Whether the type has ever had an index. If not, its catalog exists only for its format. */
+export function isInUse({ revision }: IndexCatalog): boolean {
+  return revision !== 0
 }
 
 export function isCurrentIndex({ current }: IndexCatalog, index: IndexSpec): boolean {

@@ -4,7 +4,12 @@
  * An index is ready once every shard record says so, and is current if the latest release of the app declares it.
  */
 import type { Holdfast } from '../../../../client/types.js'
-import { type IndexCatalog, isCurrentIndex, type RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
+import {
+  type IndexCatalog,
+  isCurrentIndex,
+  isInUse,
+  type RegisteredIndex,
+} from '../../../model/entity/indexes/catalog.js'
 import { type IndexProgress, isRefreshing } from '../../../model/entity/indexes/progress.js'
 import { indexKeys } from '../../../model/entity/indexes/rows.js'
 import type { IndexStatus } from '../../../model/index-types.js'
@@ -14,7 +19,7 @@ const BLOCKERS_MAX = 100
 
 export async function readIndexStatuses(db: Holdfast, type: StoredEntityType): Promise<IndexStatus[]> {
   const catalog = await db.get<IndexCatalog>(indexKeys.catalog(type.app, type.type))
-  if (catalog === undefined) return []
+  if (catalog === undefined || !isInUse(catalog)) return []
   const shards = (await readShardRecords(db, type)).map((record) => record?.indexes)
   return catalog.indexes.map((index) => statusOf(index, catalog, shards))
 }
