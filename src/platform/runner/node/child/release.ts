@@ -4,7 +4,9 @@ import { pathToFileURL } from 'node:url'
 import { checkHttpOptions } from '../../../../app/http/service.js'
 import { messageOf } from '../../../../app/model/entity/calls/outcome.js'
 import { definitionOf, definitionsIn, isRunnable } from '../../../../app/model/entity/definition.js'
+import { ROLLING_LOG } from '../../../../app/model/entity/log/log-policy.js'
 import { observeTaskDefinitions, tasksIn } from '../../../../app/model/workflow/api/task.js'
+import { RUN_LOG } from '../../../../app/model/workflow/rows/run-log.js'
 import { enforceDeclaredPermissions, isUnderDevRunner } from '../../../../app/process/declared-permissions.js'
 import { isAppConfig, parseConfig } from '../../../../app/process/define-app.js'
 import { importApp } from '../../../../app/process/import-app.js'
@@ -64,6 +66,18 @@ function expectExposedAreExported({ definitions, http }: Release): void {
   )
 }
 
+/**
+ * A release that has its own copy of the SDK works only while the runners have that minor version (decision 0075). Each
+ * copy gives its own `LogPolicy` objects to the definitions that it creates.
+ */
+export function ownCopyWarnings(definitions: readonly object[]): string[] {
+  const foreign = [...definitionsIn(definitions).values()].filter(({ log }) => log !== ROLLING_LOG && log !== RUN_LOG)
+  if (foreign.length === 0) return []
+  const problem = `a copy of holdfast inside the release has defined ${foreign.map(({ type }) => type).join(', ')}`
+  const advice = 'deploy the source files, or make holdfast external in your bundler'
+  return [`${problem}, so the release will crash once its runners are upgraded; ${advice}`]
+}
+
 function expectSomethingToRun({ definitions, http, migrate }: Release): void {
   const hasOwnCode = [http.fetch, http.assets, migrate].some((option) => option !== undefined)
   if (hasOwnCode || definitions.length > 0) return
@@ -96,6 +110,7 @@ export async function inspectRelease(
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
+  warnings.push(...ownCopyWarnings(definitions))
   if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const refusesVisitors = user !== null || isUnderDevRunner()
