@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { App } from '../../../src/app/index.js'
+import { type App, task, workflow } from '../../../src/app/index.js'
 import { readOperationsOf } from '../../../src/app/runtime/host/app.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { withRunner } from '../../sim/serverless/platform.js'
@@ -26,6 +26,27 @@ it('a caller reads the counts and durations of each self-managed host', () =>
     // No time passes within a handler in the simulator.
     expect(commands[0]!.buckets[0]).toBe(4)
   }))
+
+it('a host names the attempt of each task and function that has been running for longest', () => {
+  const hang = () => new Promise<void>(() => {})
+  const charge = task('charge', hang)
+  const pay = workflow('pay', { shards: 1 }, async (ctx) => {
+    await ctx.step('quick', () => 1)
+    await Promise.all([ctx.run(charge), ctx.step('send receipt', hang)])
+  })
+  return scenario({ modules: [charge, pay], hosts: 1 }, async ({ app, cluster: { clock } }) => {
+    for (const id of ['first', 'second']) {
+      await app.start(pay, undefined, { id })
+      await clock.sleep(10_000)
+    }
+    const [host] = await readOperationsOf(app)
+    const first = { workflow: 'pay', runId: 'first', elapsedMs: expect.closeTo(20_000, -3.5) }
+    expect(host).toHaveProperty('longestRunning', [
+      { ...first, task: 'pay()@1', step: 'send receipt' },
+      { ...first, task: 'charge@1' },
+    ])
+  })
+})
 
 it('a host that does not answer is reported beside the others', () =>
   scenario({ modules, hosts: 2 }, async ({ app, hosts: [stalled] }) => {

@@ -35,7 +35,15 @@ const release = (generation: number, release: number) => ({
 
 /** Adds a reading for each slot. Null stands for one that has failed. */
 function historyOf(readings: readonly (Partial<Reading> | null)[], history = new ActivityHistory()): ActivityHistory {
-  const nothing = { hosts: [], silentHosts: [], runners: [], queuedSince: new Map(), deployment: null, isAsleep: false }
+  const nothing = {
+    hosts: [],
+    silentHosts: [],
+    runners: [],
+    queuedSince: new Map(),
+    longestRunning: new Map(),
+    deployment: null,
+    isAsleep: false,
+  }
   for (const [at, reading] of readings.entries())
     if (reading !== null) history.add({ ...nothing, atMs: START_MS + at * SLOT_MS, ...reading })
   vi.useFakeTimers({ now: START_MS + (readings.length - 1) * SLOT_MS })

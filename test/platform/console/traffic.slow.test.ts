@@ -14,7 +14,7 @@ import { type RunnerService, startRunnerService } from '../../../src/platform/ru
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { upTo } from '../../app/runtime/entities/fixtures.js'
 import { root } from '../../conventions/project.js'
-import { mail, pay, ship } from './troubled.js'
+import { mail, pay, refund, ship } from './troubled.js'
 
 const LONG_WAIT = { timeout: 60_000 }
 const executablePath = process.env.PATH?.split(delimiter)
@@ -47,6 +47,7 @@ describe.skipIf(executablePath === undefined)('the page of an app (needs chromiu
     await using app = await open('shop')
     await command('acme/move')
     await command('ann/reprice')
+    await app.start(refund, undefined, { id: 'r-1' })
     for (const n of upTo(6)) {
       await Promise.all([app.start(pay), app.start(ship), app.start(mail)])
       await Promise.all([
@@ -95,6 +96,7 @@ describe.skipIf(executablePath === undefined)('the page of an app (needs chromiu
 
   it.each([
     ['a task without free slots', /^pack@1\|task\|4\|\d[^|]*s\|2 of 2 slots in use/m],
+    ['a step that hangs', /^function refund@1\|.*\n+The step send receipt of refund\/r-1 has been running for \d/m],
     ['a stuck consumer', /^search\|consumer\|[1-9]\|about \d[^|]*\|commits of cart/m],
     ['a limit that is used up', /^mail-quota\|limit\|5\|\d[^|]*s/m],
   ])('shows %s among the queues', async (_, row) => {

@@ -1,5 +1,5 @@
 /** An app with one fault of each kind that its page in the console must reveal. */
-import { consumer, defineApp, entity, expose, fn, graph, limit, RejectedError, task } from 'holdfast/app'
+import { consumer, defineApp, entity, expose, fn, graph, limit, RejectedError, task, workflow } from 'holdfast/app'
 
 export const Cart = entity(
   'cart',
@@ -46,6 +46,10 @@ export const pay = graph('pay', { shards: 1 }, (w) => w.run(charge))
 
 export const pack = task('pack', { concurrencyPerHost: 2 }, (ctx) => never(ctx.signal))
 export const ship = graph('ship', { shards: 1 }, (w) => w.run(pack))
+
+export const refund = workflow('refund', { shards: 1 }, (ctx) =>
+  ctx.step('send receipt', ({ signal }) => never(signal)),
+)
 
 const mailQuota = limit('mail-quota', { rate: { count: 1, per: '1d' } })
 export const mail = fn('mail', { shards: 1, limit: mailQuota }, () => {})

@@ -89,12 +89,24 @@ export interface QueuedSince {
   readonly sinceMs: number
 }
 
+/** An attempt of a task, or of an inline step, whose handler has been called and has not ended. */
+export interface RunningAttempt {
+  /** For an inline step, this is the task of its workflow function. */
+  readonly task: string
+  readonly step?: string
+  readonly workflow: string
+  readonly runId: string
+  readonly elapsedMs: number
+}
+
 /** What a host tells a reader about itself. */
 export interface OperationsReport {
   /** The time in which the totals have accrued. */
   readonly uptimeMs: number
   readonly operations: readonly OperationTotals[]
   readonly queuedSince: readonly QueuedSince[]
+  /** One for each task that is running. The counters know nothing of a call that hangs, because it has not ended. */
+  readonly longestRunning: readonly RunningAttempt[]
 }
 
 /** The counters of one app in one process. An operation has none until its first call has ended. */

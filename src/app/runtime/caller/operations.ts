@@ -1,6 +1,6 @@
 /** Asks the running hosts of an app for their tallies. It wakes no app, and keeps none awake. */
 
-import { isCount, isString, listOf, type Validator, withFields } from '../../../common/base/checks.js'
+import { isCount, isString, listOf, optional, type Validator, withFields } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import type { Clock } from '../../../common/base/ports.js'
@@ -36,6 +36,9 @@ const isReport = withFields({
   uptimeMs: isCount,
   operations: isTotals,
   queuedSince: listOf(withFields({ task: isString, sinceMs: Number.isFinite })),
+  longestRunning: listOf(
+    withFields({ task: isString, step: optional(isString), workflow: isString, runId: isString, elapsedMs: isCount }),
+  ),
 })
 
 /** Returns an entry for each live host but this process. A host that does not answer has an `error`. */
@@ -64,8 +67,8 @@ function parseReply(reply: HostReply): OperationsReport | { error: HoldfastError
     const report = bytes instanceof Uint8Array && isSafeMsgpack(bytes, 'value') ? decode(bytes) : undefined
     if (isReport(report)) {
       // Any further field could pose as the host's name, or as an error.
-      const { uptimeMs, operations, queuedSince } = report as OperationsReport
-      return { uptimeMs, operations, queuedSince }
+      const { uptimeMs, operations, queuedSince, longestRunning } = report as OperationsReport
+      return { uptimeMs, operations, queuedSince, longestRunning }
     }
   } catch {
     // Nothing has checked the fields of the reply.

@@ -183,6 +183,7 @@ export class InboundConnections {
         totalMs,
       })),
       queuedSince: this.#host.queuedSince(),
+      longestRunning: this.#host.longestRunning(),
     }
     return { type: 'outcomes', outcomes: [encode(report)] }
   }

@@ -10,7 +10,7 @@ import {
   unavailable,
   type WorkerRequest,
 } from '../base/messages.js'
-import type { QueuedSince } from '../base/operations.js'
+import type { QueuedSince, RunningAttempt } from '../base/operations.js'
 import type { AppPorts } from '../base/ports.js'
 import { Directory } from './directory.js'
 import { HostLink } from './link.js'
@@ -45,6 +45,7 @@ export interface LocalHost {
   serveOwned(request: HostRequest, respond: Respond): void
   release(type: string, shard: number, done: () => void): void
   queuedSince(): QueuedSince[]
+  longestRunning(): RunningAttempt[]
   /** Called when the assignment of shards to hosts may have changed. */
   onPlacementChanged(): void
 }

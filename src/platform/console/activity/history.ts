@@ -1,6 +1,6 @@
 /** Turns readings of ever-growing counters into the last hour of one app (decision 0351). It does no I/O. */
 
-import type { Operation, OperationKind } from '../../../app/runtime/base/operations.js'
+import type { Operation, OperationKind, RunningAttempt } from '../../../app/runtime/base/operations.js'
 import { Counts, type Totals } from './counts.js'
 
 export const HISTORY_MS = 3_600_000
@@ -58,6 +58,8 @@ export interface Reading {
   readonly runners: readonly Report[]
   /** For each task with a queue, since when its oldest attempt has waited. */
   readonly queuedSince: ReadonlyMap<string, number>
+  /** For each task, the attempt that has been running for longest on any host. */
+  readonly longestRunning: ReadonlyMap<string, RunningAttempt>
   /** Null if the app is not deployed. */
   readonly deployment: {
     readonly generation: number
@@ -105,7 +107,7 @@ export class ActivityHistory {
   /** `absentAtMs` is a recent time at which the app did not exist yet. All that its hosts have counted is then new. */
   constructor(absentAtMs?: number) {
     if (absentAtMs === undefined) return
-    const nothing = { hosts: [], silentHosts: [], runners: [], queuedSince: new Map() }
+    const nothing = { hosts: [], silentHosts: [], runners: [], queuedSince: new Map(), longestRunning: new Map() }
     this.add({ ...nothing, atMs: absentAtMs, deployment: null, isAsleep: false })
   }
 

@@ -104,6 +104,7 @@ async function readApp(ports: ConsolePorts, app: string, known?: readonly Report
   const runners = allRunners.filter((runner) => runsApp(runner, app))
   const hosts = answers.filter((answer) => 'operations' in answer)
   const queued = hosts.flatMap(({ queuedSince }) => queuedSince).slice(0, QUEUES_MAX)
+  const running = hosts.flatMap(({ longestRunning }) => longestRunning).slice(0, QUEUES_MAX)
   const couldRun = spec.release !== null && !spec.isStopped && runners.length > 0
   // An automatic rollback changes only the plan.
   const changedAtMs = Math.max(versionMs(specVersion as Version), plan.failure?.at ?? 0)
@@ -117,6 +118,7 @@ async function readApp(ports: ConsolePorts, app: string, known?: readonly Report
     runners: runners.map((runner) => reportOfRunner(asSeenBy(app, runner), app, atMs)),
     // Of several entries for a task, a map keeps the last, which is the oldest.
     queuedSince: new Map(queued.sort((a, b) => b.sinceMs - a.sinceMs).map(({ task, sinceMs }) => [task, sinceMs])),
+    longestRunning: new Map(running.sort((a, b) => a.elapsedMs - b.elapsedMs).map((each) => [each.task, each])),
     deployment: specVersion === 0 ? null : { generation: spec.generation, release: spec.release, changedAtMs },
     isAsleep: couldRun && !hasHosts && !isCrashing && plan.hosts.length + plan.unplaced === 0,
   }

@@ -4,6 +4,7 @@ import { messageOf } from '../../../app/model/entity/calls/outcome.js'
 import { keys } from '../../../app/model/entity/rows.js'
 import { laneCounter, lanesIn } from '../../../app/model/entity/shard/listing.js'
 import { taskLabel } from '../../../app/model/workflow/api/task-label.js'
+import type { RunningAttempt } from '../../../app/runtime/base/operations.js'
 import { unlessAborted } from '../../../app/runtime/diagnostics/problems.js'
 import { readConsumerProgress } from '../../../app/runtime/storage/inspect/consumers.js'
 import { readLimitQueues } from '../../../app/runtime/storage/inspect/limits.js'
@@ -14,12 +15,14 @@ import { versionMs } from '../../../common/base/version.js'
 import type { ActivityHistory } from '../activity/history.js'
 import { UNKNOWN } from '../activity/text.js'
 import { type Content, html } from '../html.js'
-import { count, dim, duration, link, note, section, table } from '../layout.js'
+import { count, dim, duration, link, note, PATHS, section, table, withoutChildIds } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 
 /** Each key of a limit is an entity that has to be loaded. */
 const LIMIT_KEYS_MAX = 50
 const LONG_WAIT_MS = 30_000
+/** A shorter attempt has probably ended by the time that the page is read. */
+const NAMED_ATTEMPT_MS = 3_000
 
 interface Queue {
   readonly name: string
@@ -68,12 +71,24 @@ async function readTaskQueues(db: Holdfast, app: string, workflows: Types, histo
     kind: 'task',
     length: lengths.get(task) ?? 0,
     sinceMs: history.latest?.queuedSince.get(task) ?? 0,
-    remark: dim(
-      slots.has(task)
-        ? `${count(running.get(task) ?? 0)} of ${count(slots.get(task) ?? 0)} slots in use`
-        : 'no host runs it',
-    ),
+    remark: slots.has(task)
+      ? [
+          dim(`${count(running.get(task) ?? 0)} of ${count(slots.get(task) ?? 0)} slots in use`),
+          longAttemptNote(app, history.latest?.longestRunning.get(task)),
+        ]
+      : dim('no host runs it'),
   }))
+}
+
+/** A call that hangs is in no row of the operations until it times out, so this is what names it. */
+function longAttemptNote(app: string, attempt: RunningAttempt | undefined): Content {
+  if (attempt === undefined || attempt.elapsedMs < NAMED_ATTEMPT_MS) return null
+  const { step, elapsedMs } = attempt
+  // Only such texts can be encoded for a URL.
+  const [type, id] = [attempt.workflow.toWellFormed(), attempt.runId.toWellFormed()]
+  const run = link(PATHS.run, { app, type, id }, withoutChildIds(`${type}/${id}`))
+  const elapsed = html`<span class="figure ${elapsedMs > LONG_WAIT_MS && 'warn'}">${duration(elapsedMs)}</span>`
+  return html`<div>${step === undefined ? 'The attempt' : html`The step <b>${step}</b>`} of ${run} has been running for ${elapsed}</div>`
 }
 
 /** The shards count the runs that have a task to execute. Without a host, all of those are waiting. */
