@@ -1,5 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { renderTallies } from '../../../src/app/process/monitoring/tally-text.js'
 import { type Operation, Tally } from '../../../src/app/runtime/base/operations.js'
+import { Counts } from '../../../src/platform/console/activity/counts.js'
 import {
   ActivityHistory,
   HISTORY_MS,
@@ -117,7 +119,25 @@ it('the latency is that of the calls between two readings', () => {
   const slow = totals(FETCH, 'ok', 10, 400)
   const both = { ...totals(FETCH, 'ok', 1_010), buckets: fast.buckets.map((count, at) => count + slow.buckets[at]!) }
   const readings = [fast, both, both].map((each) => up({ source: 'a', uptimeMs: OLD_MS, operations: [each] }))
-  expect(seriesOf(readings, 'Latency', 'p50')).toEqual([(250 + 500) / 2, null])
+  expect(seriesOf(readings, 'Latency', 'p50')).toEqual([(300 + 400) / 2, null])
+})
+
+it.each([1.1, 3.1, 26, 120, 260, 1_100, 80_000, 310_000])(
+  'the p95 of calls of %d ms is wrong by under a third',
+  (ms) => {
+    const parts = [totals(FETCH, 'ok', 90, ms), totals(FETCH, 'ok', 9, ms / 10), totals(FETCH, 'ok', 1, ms * 10)]
+    const p95 = Counts.sum(parts.map((part) => Counts.sum([part]))).quantileMs(0.95)!
+    expect(Math.abs(p95 - ms)).toBeLessThan(ms / 3)
+  },
+)
+
+it('Prometheus gets 19 buckets of an operation, which include the calls of the finer ones', () => {
+  const tally = new Tally()
+  for (const ms of [100, 120, 260]) tally.add('ok', ms)
+  const family = { name: 'calls', help: '' }
+  const buckets = renderTallies({ counter: family, histogram: family }, [[{}, tally]]).match(/le=.*/g)!
+  expect(buckets).toHaveLength(19)
+  expect(buckets.slice(7, 10)).toEqual(['le="0.1"} 1', 'le="0.25"} 2', 'le="0.5"} 3'])
 })
 
 it('a sleeping app has no requests, and its sleep is marked', () => {

@@ -2,6 +2,11 @@
 
 import { DURATION_BOUNDS_MS, OUTCOMES, type Tally } from '../../runtime/base/operations.js'
 
+/** Each bucket costs Prometheus a series for each operation and host, so it gets only these of `DURATION_BOUNDS_MS`. */
+const EXPORTED_BOUNDS_MS = new Set([
+  0.25, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,
+])
+
 type Labels = Readonly<Record<string, string>>
 
 interface Family {
@@ -37,6 +42,7 @@ function histogramLines(name: string, labels: string, { buckets, totalMs }: Tall
   for (const [at, inBucket] of buckets.entries()) {
     const boundMs = DURATION_BOUNDS_MS[at]
     count += inBucket
+    if (boundMs !== undefined && !EXPORTED_BOUNDS_MS.has(boundMs)) continue
     lines.push(`${name}_bucket{${labels},le="${boundMs === undefined ? '+Inf' : boundMs / 1_000}"} ${count}`)
   }
   return [...lines, `${name}_sum{${labels}} ${totalMs / 1_000}`, `${name}_count{${labels}} ${count}`]

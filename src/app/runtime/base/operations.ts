@@ -57,9 +57,18 @@ export type FailureCause = ({ readonly error: unknown } | { readonly failure: Ta
 /** Stands for a name that the app has not defined, as in OpenTelemetry's conventions. */
 export const OTHER = '_OTHER'
 
-/** The inclusive upper bounds of the buckets of durations. One more bucket holds all that took longer. */
+const BOUNDS_OF_DECADE = [1, 1.25, 1.5, 2, 2.5, 3, 4, 5, 6, 7.5]
+const DECADES_MS = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000]
+const HOUR_MS = 3_600_000
+
+/**
+ * The inclusive upper bounds of the buckets of durations. One more bucket holds all that took longer. From a millisecond
+ * on, each is at most a third above the one before, which bounds the error of a percentile.
+ */
 export const DURATION_BOUNDS_MS: readonly number[] = [
-  0.25, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,
+  0.25,
+  ...DECADES_MS.flatMap((decade) => BOUNDS_OF_DECADE.map((bound) => bound * decade)).filter((ms) => ms < HOUR_MS),
+  HOUR_MS,
 ]
 
 /** The totals of one operation since its process started. */
