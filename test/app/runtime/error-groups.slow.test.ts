@@ -110,6 +110,14 @@ describe('a group', () => {
       expect(await groupsOf(...failures)).toMatchObject([{ count: 2, line: expect.stringMatching(/^error-groups/) }])
     }))
 
+  it('has the innermost cause of its error', () =>
+    inWorld(async ({ groupsOf }) => {
+      const refused = Object.assign(new Error('connect to bank:443'), { code: 'ECONNREFUSED' })
+      const error = new Error('no charge', { cause: new TypeError('fetch failed', { cause: refused }) })
+      const sample = { message: 'no charge', cause: 'Error [ECONNREFUSED]: connect to bank:443' }
+      expect(await groupsOf(describeFailure(error))).toMatchObject([{ sample }])
+    }))
+
   it('is named after a subclass that has not set a name', () =>
     inWorld(async ({ groupsOf }) => {
       class CardError extends Error {}

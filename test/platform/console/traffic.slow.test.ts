@@ -85,9 +85,12 @@ describe.skipIf(executablePath === undefined)('the page of an app (needs chromiu
     )
 
   it.each([
-    ['a missing secret', /^authenticate TypeError at troubled.ts:\d+\|hook\|[^|]+\|0\|0\|6 /m],
-    ['a view that throws for one tenant', /^cart \/ invoice RangeError at troubled.ts:\d+\|view\|[^|]+\|0\|0\|6 25%/m],
-    ['a provider that is down', /^charge@1 ProviderError at troubled.ts:\d+\|task\|[^|]+\|0\|0\|6 100%/m],
+    ['a missing secret', /^authenticate TypeError at troubled.ts:\d+[^|]*\|hook\|[^|]+\|0\|0\|6 /m],
+    [
+      'a view that throws for one tenant',
+      /^cart \/ invoice RangeError at troubled.ts:\d+[^|]*\|view\|[^|]+\|0\|0\|6 25%/m,
+    ],
+    ['a provider that is down', /^charge@1 ProviderError at troubled.ts:\d+[^|]*\|task\|[^|]+\|0\|0\|6 100%/m],
     ['a slow command', /^cart \/ reprice\|command\|[^|]+\|0\|0\|0\|(\d{3} ms|[\d.]+ s)$/m],
     ['rejections, which are no failures', /^cart \/ redeem\|command\|[^|]+\|6\|0\|0\|/m],
   ])('shows %s among the operations', async (_, row) => {

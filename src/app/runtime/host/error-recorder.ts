@@ -91,6 +91,7 @@ export class ErrorRecorder {
     const isShown = source !== undefined && maskSecrets(source.id, maskedTexts) === source.id
     return {
       message: this.#clip(failure.message, LENGTH_MAX.message),
+      ...(failure.cause && { cause: this.#clip(innermostLineOf(failure.cause), LENGTH_MAX.message) }),
       stack: this.#clip(stack.join('\n'), LENGTH_MAX.stack),
       ...(isShown && { source }),
     }
@@ -148,6 +149,11 @@ function isRejection({ name, classes = [] }: TaskFailure): boolean {
 function classOf({ name, code, classes: [className = name] = [] }: TaskFailure): string {
   if (name === 'HoldfastError' && code !== undefined) return `${name} [${code}]`
   return name === 'Error' ? className : name
+}
+
+/** Returns the first line of the innermost cause's stack trace, as in `Error [ECONNREFUSED]: connect …`. */
+function innermostLineOf(failure: TaskFailure): string {
+  return failure.cause === undefined ? failureLines(failure)[0]! : innermostLineOf(failure.cause)
 }
 
 /** Leaves out the folder, because that depends on where a release was built. */

@@ -36,6 +36,8 @@ export interface ErrorGroup {
   /** One of the latest errors. */
   readonly sample: {
     readonly message: string
+    /** The class and message of the innermost cause, if there is one. Without it, `fetch failed` says little. */
+    readonly cause?: string
     /** The frames, and the errors that have caused this one. */
     readonly stack: string
     readonly source?: FailureSource
@@ -52,6 +54,7 @@ const isErrorGroup = withFields({
   last: isOccurrence,
   sample: withFields({
     message: isString,
+    cause: optional(isString),
     stack: isString,
     source: optional(withFields({ category: isString, type: isWellFormed, id: isWellFormed })),
   }),

@@ -5,6 +5,7 @@ import { type Operation, OTHER } from '../../../app/runtime/base/operations.js'
 import { describeOperation } from '../../../app/runtime/diagnostics/failing-operations.js'
 import { type ErrorGroup, type Occurrence, readErrorGroups } from '../../../app/runtime/storage/error-groups.js'
 import { isSameOperation } from '../activity/history.js'
+import { durationText } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
 import { count, duration, link, PATHS, section, time, urlOf, withoutChildIds } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
@@ -12,6 +13,8 @@ import type { ConsoleRequest } from '../request.js'
 const GROUPS_SHOWN = 10
 /** A group is highlighted for this long after its last error. */
 const RECENT_MS = 5 * 60_000
+/** An error that goes on is stored more often than this. */
+const QUIET_MS = 30_000
 
 export type StoredErrorGroup = ErrorGroup & { readonly id: string }
 
@@ -26,7 +29,10 @@ export function latestErrorLink(app: string, groups: readonly StoredErrorGroup[]
   if (own === undefined) return null
   const group = originOf(own, groups)
   const page = withoutRepeats(groups).indexOf(group) < GROUPS_SHOWN ? '' : urlOf(PATHS.app, { app, errors: 'all' })
-  return html`<a class="latest-error" href="${page}#error-${group.id}">${group.name}${group.line !== '' && ` at ${group.line}`}</a>`
+  // The table has the failures of minutes, among which one that has been repaired would look like the present one.
+  const ageMs = Date.now() - own.last.at
+  const age = ageMs > QUIET_MS && `, last ${durationText(ageMs)} ago`
+  return html`<a class="latest-error" href="${page}#error-${group.id}">${group.name}${group.line !== '' && ` at ${group.line}`}${age}</a>`
 }
 
 export function errorsSection(request: ConsoleRequest, app: string, stored: readonly StoredErrorGroup[]): Content {
@@ -65,6 +71,7 @@ function groupEntry(app: string, group: StoredErrorGroup): Html {
 <div class="total"><b>${count(total)}</b><div>${duration(ageMs)} ago</div></div>
 <div><h3>${titleOf(group)}</h3>
 <div><code>${sample.message}</code></div>
+${sample.cause !== undefined && html`<div><code>Caused by ${sample.cause}</code></div>`}
 <div class="dim">First ${occurrence(first)} · Last ${occurrence(last)}${sourceLink(app, sample)}</div>
 ${sample.stack !== '' && html`<details><summary>Stack trace</summary><pre>${sample.stack}</pre></details>`}</div></article>`
 }
