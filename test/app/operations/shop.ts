@@ -91,7 +91,11 @@ const charge = task('charge', { maxAttempts: 1 }, (_, order: Order) => {
 
 export const checkout = workflow('checkout', { shards: 1, onFailure: 'fail' }, async (ctx, order: Order) => {
   obey('function', order)
-  await ctx.step('price', { maxAttempts: 1 }, () => obey('step', order))
+  if (order === 'function:decline') throw new NonRetryableError('the cart is empty')
+  await ctx.step('price', { maxAttempts: 1 }, () => {
+    if (order === 'step:decline') throw new NonRetryableError('the item has no price')
+    return obey('step', order)
+  })
   await ctx.run(charge, order)
   if (order === 'run:wait') await ctx.sleep('wait', '1d')
 })

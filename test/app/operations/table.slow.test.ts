@@ -120,6 +120,7 @@ const PLACES: Record<OperationKind, readonly (readonly [typeAndName: string, Act
   function: [['checkout|', run, { fine: 'ok', 'function:throw': 'failed' }]],
   run: [
     ['checkout|', run, { ...answering('task'), 'task:decline': 'failed' }],
+    ['checkout|', run, { 'step:decline': 'failed', 'function:decline': 'failed' }],
     ['checkout|', cancel, { 'run:wait': 'cancelled' }],
   ],
   hook: [
@@ -167,8 +168,7 @@ it.each(CASES)('$operation counts $order as $outcome', ({ operation, order, outc
     const hasGroup = outcome === 'failed' && !/^(http|socket)/.test(operation)
     const error = shop.errors.find((each) => each.operation === operation)
     expect(error !== undefined).toBe(hasGroup)
-    // The error of a run has no stack trace, and the declined step has left the state by then.
-    if (hasGroup && order !== 'task:decline') expect(error!.stack).toMatch(/^ +at .*operations\/shop\./)
+    if (hasGroup) expect(error!.stack).toMatch(/^ +at .*operations\/shop\./)
     if (hasGroup) expect(error!.source === undefined).toBe(operation.startsWith('hook'))
     await shop.world.close()
   }),
