@@ -111,6 +111,7 @@ describe.skipIf(executablePath === undefined)('the errors of an app (needs chrom
         `RangeError in the command add of cart at ${placeOf('new RangeError')}`,
         `ProviderError in the task charge@1 at ${placeOf('new ProviderError')}`,
         `SyntaxError in fetch at ${placeOf('JSON.parse')}`,
+        `URIError in onStop at ${placeOf('new URIError')}`,
       ]),
     )
     expect(await group('RangeError in the command').innerText()).toMatch(

@@ -38,4 +38,7 @@ export default defineApp({
   maxHosts: 1,
   idleTimeout: '1s',
   fetch: (request) => Response.json(JSON.parse(new URL(request.url).pathname)),
+  onStop() {
+    throw new URIError('the exporter has no address')
+  },
 })

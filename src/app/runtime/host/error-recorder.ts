@@ -48,7 +48,18 @@ export class ErrorRecorder {
   }
 
   record(operation: Operation, failure: TaskFailure, source?: FailureSource): void {
-    if (this.#isClosed || isRejection(failure)) return
+    if (this.#isClosed) return
+    this.#add(operation, failure, source)
+  }
+
+  /** Writes one more error after `close`, for code that runs once the app has closed. Never rejects. */
+  recordLast(operation: Operation, failure: TaskFailure): Promise<void> {
+    this.#add(operation, failure, undefined)
+    return this.#write()
+  }
+
+  #add(operation: Operation, failure: TaskFailure, source: FailureSource | undefined): void {
+    if (isRejection(failure)) return
     const name = this.#clip(classOf(failure), LENGTH_MAX.name)
     const line = this.#clip(sourceLineOf(failure, this.#deps.libraryPaths), LENGTH_MAX.line)
     const own = { operation, name, line }
