@@ -12,6 +12,7 @@ import {
   task,
   workflow,
 } from '../../../src/app/index.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
 
 /** `place:reject` or `place:throw` makes that place do so. Anything else lets it succeed. */
 type Order = string
@@ -19,6 +20,7 @@ type Order = string
 function obey(place: string, order: Order | null | undefined): true {
   if (order === `${place}:reject`) throw new RejectedError('NO')
   if (order === `${place}:throw`) throw new TypeError('a bug')
+  if (order === `${place}:overload`) throw new HoldfastError('OVERLOADED', 'too many calls are pending')
   return true
 }
 

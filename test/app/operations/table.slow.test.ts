@@ -80,6 +80,8 @@ const answering = (place: string): Orders => ({
   [`${place}:reject`]: 'rejected',
   [`${place}:throw`]: 'failed',
 })
+/** These may call an entity or the store. */
+const guarding = (place: string): Orders => ({ ...answering(place), [`${place}:overload`]: 'refused' })
 /** Nobody gets an answer from these, so a rejection is a failure too. */
 const unattended = (place: string): Orders => ({ ...answering(place), [`${place}:reject`]: 'failed' })
 
@@ -124,14 +126,14 @@ const PLACES: Record<OperationKind, readonly (readonly [typeAndName: string, Act
     ['checkout|', cancel, { 'run:wait': 'cancelled' }],
   ],
   hook: [
-    ['|authenticate', orderAs, answering('authenticate')],
-    ['till|authorize', orderAs, { ...answering('authorize'), 'authorize:deny': 'rejected' }],
+    ['|authenticate', orderAs, guarding('authenticate')],
+    ['till|authorize', orderAs, { ...guarding('authorize'), 'authorize:deny': 'rejected' }],
     ['receipt|labels', (shop, caller) => shop.http('/-/runs/receipt', caller, post('')), answering('labels')],
     ['till|prefix byShop', (shop, caller) => shop.http('/-/lists/till/byShop', caller), answering('prefix')],
   ],
   http: [
     ['till|POST /till/:id/order', (shop, order) => shop.order(order), answering('command')],
-    ['till|POST /till/:id/order', orderAs, answering('authenticate')],
+    ['till|POST /till/:id/order', orderAs, guarding('authenticate')],
     ['till|POST /till/:id/order', (shop) => shop.order(7), { 'invalid arguments': 'rejected' }],
     ['till|POST /till/:id/order', (shop) => shop.world.server.close().then(() => shop.order('')), { late: 'refused' }],
     ['till|GET /till/:id/report', (shop, order) => shop.stream(order), answering('view')],
@@ -140,7 +142,7 @@ const PLACES: Record<OperationKind, readonly (readonly [typeAndName: string, Act
   socket: [
     ['till|call order', (shop, order) => shop.socket('till', 'a').order!(order), answering('command')],
     ['till|watch report', (shop, order) => shop.watch(order), answering('view')],
-    ['|connect', (shop, caller) => shop.socket('till', 'a', caller).order!(''), answering('authenticate')],
+    ['|connect', (shop, caller) => shop.socket('till', 'a', caller).order!(''), guarding('authenticate')],
     ['|_OTHER', (shop, type) => shop.socket(type, 'a').order!(''), { unknown: 'rejected' }],
   ],
 }
