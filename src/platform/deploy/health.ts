@@ -1,6 +1,6 @@
 /** The state and the problems of an app, whether it is deployed or has self-managed hosts. */
 
-import { type HeartbeatRow, keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
+import { type FailingOperation, keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
 import { describeFailing, failingOperationsOf } from '../../app/runtime/diagnostics/failing-operations.js'
 import {
   orUnchecked,
@@ -67,7 +67,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
     const problems = [{ app, ...facts }]
     return { app, state: 'unknown', hosts: undefined, deployment: null, pause: null, problems }
   }
-  const { deployment, isDeployed, pause, hosts, types } = facts!
+  const { deployment, isDeployed, pause, hosts, types, failing } = facts!
   const hosted = new Set(hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type)))
   // Runners start the hosts of a deployed app, and its state says so if they cannot.
   const needsHosts = !isDeployed && pause === null
@@ -77,7 +77,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const problems = [
     ...deploymentProblems(app, deployment, pause),
     ...unfitRunnerProblems(app, deployment),
-    ...failingProblems(app, hosts),
+    ...failingProblems(app, failing),
     ...overloadProblems(app, hosts),
     ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
     ...(await Promise.all(ofTypes)).flat(),
@@ -96,12 +96,18 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
     readEntityTypes(db, [app]),
   ])
   const isReadable = await Promise.all(allTypes.map(({ type }) => mayRead(keys.shardRecord({ app, type, number: 0 }))))
+  const types = allTypes.filter((_, at) => isReadable[at])
+  const hosts = allHosts.filter(({ up }) => up)
+  // Like other problems, a failing operation is shown only to those who may inspect its type, or the whole app.
+  const mayReadAll = await mayRead(keys.errorGroups(app))
+  const isVisible = (operation: FailingOperation) => mayReadAll || types.some(({ type }) => type === operation.type)
   return {
     isDeployed: hasSpec || deployedRow !== undefined,
     deployment: hasSpec ? await readAppStatus(db, app, nowMs) : null,
     pause,
-    hosts: allHosts.filter(({ up }) => up),
-    types: allTypes.filter((_, at) => isReadable[at]),
+    hosts,
+    types,
+    failing: failingOperationsOf(hosts).filter(isVisible),
   }
 }
 
@@ -123,8 +129,7 @@ async function rolledBackProblems(
 }
 
 /** One cause often fails many operations, so they make one problem. */
-function failingProblems(app: string, hosts: readonly Pick<HeartbeatRow, 'failing' | 'isDraining'>[]): Problem[] {
-  const failing = failingOperationsOf(hosts)
+function failingProblems(app: string, failing: readonly FailingOperation[]): Problem[] {
   if (failing.length === 0) return []
   return [
     {

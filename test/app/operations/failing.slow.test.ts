@@ -3,13 +3,15 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { problemsText } from '../../../cli/output/problems.js'
 import { createHandler } from '../../../src/app/http/handler.js'
-import { keys } from '../../../src/app/model/entity/rows.js'
+import { keys, type RowKey } from '../../../src/app/model/entity/rows.js'
 import {
   FAILURE_RULE,
   FailureWindow,
   KINDS_WITH_STORED_FAILURES,
 } from '../../../src/app/runtime/base/failure-window.js'
 import { type OperationOutcome, OperationStats } from '../../../src/app/runtime/base/operations.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { Permissions } from '../../../src/common/access/permissions.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { root } from '../../conventions/project.js'
@@ -89,6 +91,21 @@ describe('an app with a self-managed host', () => {
           '    in the last 5 minutes, authenticate failed 20 of 20 times, POST /till/:id/order failed 20 of 20 times;',
       )
     }))
+
+  it.each([
+    ['till', [expect.stringContaining('minutes, POST /till/:id/order failed 20 of 20 times;')]],
+    ['game', []],
+  ])('shows a user who may inspect only %s the failing operations of that type', (type, expected) =>
+    scenario({ modules }, async (fixture) => {
+      const { db, clock } = fixture.cluster
+      await visit(fixture, [['authenticate:throw', '']])
+      await clock.sleep(2_000)
+      const permissions = new Permissions([`inspect:test/${type}`])
+      const mayRead = async (key: RowKey) => permissions.allowsKey('read', encodeKey(key))
+      const { problems } = await readAppHealth({ db, nowMs: clock.nowMs(), mayRead }, 'test')
+      expect(problems.map(({ cause }) => cause)).toEqual(expected)
+    }),
+  )
 
   it('needs no attention once the failures have left the window', () =>
     scenario({ modules }, async (fixture) => {
