@@ -1,15 +1,15 @@
 import type { ClusterStatus } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { isNewerLibrary } from '../../src/common/base/library.js'
+import { isNewerLibrary, LIBRARY_VERSION } from '../../src/common/base/library.js'
 
 /**
  * Checks that a rolling upgrade has reached every node that answers. The cluster itself refuses to finalize only if the
  * replicated format changes, which most releases leave alone.
  *
- * @throws HoldfastError `FAILED_PRECONDITION` if a node runs an earlier minor version than another.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a node runs an earlier minor version than another, or than this tool.
  */
-export function expectOneRelease({ nodes }: Pick<ClusterStatus, 'nodes'>): void {
-  const versions = nodes.map(({ softwareVersion }) => softwareVersion).filter((version) => version !== undefined)
+export function expectOneRelease({ nodes }: Pick<ClusterStatus, 'nodes'>, toolVersion = LIBRARY_VERSION): void {
+  const versions = [...nodes.flatMap(({ softwareVersion }) => softwareVersion ?? []), toolVersion]
   for (const { id, softwareVersion } of nodes) {
     if (softwareVersion === undefined) continue
     const newer = versions.find((version) => isNewerLibrary(version, softwareVersion))

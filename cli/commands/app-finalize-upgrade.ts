@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { LIBRARY_VERSION } from '../../src/common/base/library.js'
 import { finalizeUpgrade } from '../../src/platform/deploy/upgrade.js'
 import { selectApps } from '../admin/apps.js'
 import { withDeployment } from '../admin/deployments.js'
@@ -22,8 +23,10 @@ the processes that only call the app, so upgrade those first. You can still roll
       withDeployment(context, options, { app, permission: 'host', mayBeNew: true }, async (deployment) => {
         await selectApps(deployment.db, app)
         const { previousFormat, format } = await finalizeUpgrade(deployment)
-        const outcome = previousFormat === format ? `stays ${format}` : `was raised from ${previousFormat} to ${format}`
-        const text = `the upgrade of ${app} is finalized: its format ${outcome}`
+        const text =
+          previousFormat === format
+            ? `nothing to finalize: ${app} has format ${format}, the newest of Holdfast ${LIBRARY_VERSION}`
+            : `the upgrade of ${app} is finalized: its format was raised from ${previousFormat} to ${format}`
         await writeResult(context.terminal, options, { app, previousFormat, format }, text)
       }),
     )

@@ -18,16 +18,19 @@ export function releaseCommand(context: Context): Command {
     .addArgument(appArgument())
     .action(async (app: string, options: ClusterOptions) => {
       const releases = await withDeployment(context, options, { app, permission: 'inspect' }, listReleases)
-      const rows = releases.map(({ release, status, createdAt, author, bytes, sha256, providedTasks }) => [
-        release,
-        status,
-        new Date(createdAt).toISOString(),
-        oneLine(author),
-        formatSize(bytes),
-        sha256.slice(0, 12),
-        providedTasks.join() || '-',
-      ])
-      const headings = ['RELEASE', 'STATUS', 'CREATED', 'AUTHOR', 'SIZE', 'SHA-256', 'KEPT FOR']
+      const rows = releases.map(
+        ({ release, status, createdAt, author, libraryVersion, bytes, sha256, providedTasks }) => [
+          release,
+          status,
+          new Date(createdAt).toISOString(),
+          oneLine(author),
+          oneLine(libraryVersion),
+          formatSize(bytes),
+          sha256.slice(0, 12),
+          providedTasks.join() || '-',
+        ],
+      )
+      const headings = ['RELEASE', 'STATUS', 'CREATED', 'AUTHOR', 'VERSION', 'SIZE', 'SHA-256', 'KEPT FOR']
       await writeResult(context.terminal, options, releases, table(headings, rows))
     })
 

@@ -5,7 +5,8 @@ import { clusterIdOf } from '../../src/client/cluster-id.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { deployKeys, type HomeRow } from '../../src/common/base/app-keys.js'
-import { APP_FORMAT } from '../../src/common/base/library.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { APP_FORMAT, LIBRARY_VERSION } from '../../src/common/base/library.js'
 import { finalizeUpgrade } from '../../src/platform/deploy/upgrade.js'
 
 /**
@@ -25,11 +26,22 @@ export async function adoptOwnApps(db: Holdfast, previous: string | undefined): 
   return cluster
 }
 
-/** Raises the format of the developer's apps, which have no rolling upgrade to wait for. A refusal is only a warning. */
+/**
+ * Raises the format of the developer's apps, which have no rolling upgrade to wait for. A refusal is only a warning.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if a later version has done that, as on another branch of the project.
+ */
 export async function finalizeOwnApps(db: Holdfast, log: (line: string) => void): Promise<void> {
-  const finalize = async (app: string) => {
-    const { format } = await readRegistry(db, app)
-    if (format.number < APP_FORMAT) await finalizeUpgrade({ db, clock: realClock, app })
+  const warn = (error: Error) => void log(`warning: ${error.message}`)
+  for (const app of await readApps(db)) {
+    const format = (await readRegistry(db, app).catch(warn))?.format.number ?? APP_FORMAT
+    if (format > APP_FORMAT) {
+      const problem = `a later version than Holdfast ${LIBRARY_VERSION} has stored the data of ${app}`
+      const advice = 'use that version, choose another --data-dir, or delete the data with --reset'
+      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+    }
+    if (format === APP_FORMAT) continue
+    const notice = `upgraded the data of ${app} to Holdfast ${LIBRARY_VERSION}; earlier versions can no longer run it`
+    await finalizeUpgrade({ db, clock: realClock, app }).then(() => log(notice), warn)
   }
-  for (const app of await readApps(db)) await finalize(app).catch((error: Error) => log(`warning: ${error.message}`))
 }

@@ -132,7 +132,8 @@ class RunnerImpl implements Runner, ScalerServices {
   whyNotReady(app?: string): string | null {
     if (this.#supervisor.isDraining) return 'the runner is stopping'
     const state = app === undefined ? undefined : this.#apps.get(app)
-    return this.#routes.whyNotReady(app) ?? (state === undefined ? null : this.#hostingCheck.whyNotReady(state))
+    const ownProblem = state?.spec ? this.#hostingCheck.whyNotReady(state) : null
+    return ownProblem ?? this.#routes.whyNotReady(app)
   }
 
   hasHttpPeer(app: string): boolean {

@@ -125,6 +125,6 @@ it('the status of a self-managed app has its format, and the version of each hos
   expect((await cli('app status site')).out).toMatch(
     new RegExp(`Format: +\\d+\\nState: +active.* ${LIBRARY_VERSION} +up`, 's'),
   )
-  expect((await cli('app finalize-upgrade site')).out).toMatch(/is finalized: its format stays \d+/)
+  expect((await cli('app finalize-upgrade site')).out).toMatch(/nothing to finalize: site has format \d+/)
   for (const command of ['status', 'finalize-upgrade']) expect((await cli(`app ${command} sight`)).err).toMatch('sight')
 })
