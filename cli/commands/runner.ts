@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { totalmem } from 'node:os'
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { parseProxies } from '../../src/app/http/admission/client-address.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Logger } from '../../src/common/base/ports.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
@@ -57,6 +58,11 @@ hands its apps and connections over to other runners. If it is killed, its hosts
       portRange,
     )
     .addOption(httpOption())
+    .option(
+      '--trusted-proxies <app=subnet,…>',
+      "add these addresses or subnets to the app's trustedProxies; can be repeated",
+      trustedProxies,
+    )
     .option(
       '--memory <size>',
       'what all hosts together may reserve (default: 75% of the memory)',
@@ -127,6 +133,14 @@ function memoryMbOf({ memory }: RunnerFlags, logger: Logger): number {
     logger.log('warn', `${setting}, but ${problem}. ${advice}`)
   }
   return inMb(memory)
+}
+
+function trustedProxies(text: string, previous?: ReadonlyMap<string, readonly string[]>) {
+  const [, app, list] = /^(.+)=(.+)$/.exec(text) ?? []
+  if (app === undefined) throw new InvalidArgumentError('Expected APP=SUBNET, as in shop=10.244.0.0/16.')
+  const subnets = commaList(list!, previous?.get(app))
+  parseProxies(subnets)
+  return new Map(previous).set(appName(app), subnets)
 }
 
 function portRange(text: string): PortRange {

@@ -17,7 +17,9 @@ const SOURCE = `
 import { defineApp } from 'holdfast/app'
 export default defineApp({
   idleTimeout: '3s',
-  async fetch({ url }) {
+  trustedProxies: ['192.0.2.1'],
+  async fetch({ url }, { address }) {
+    if (url.endsWith('/address')) return new Response(address)
     if (url.endsWith('/held')) await new Promise((resolve) => (globalThis.release = resolve))
     if (url.endsWith('/release')) globalThis.release()
     return new Response(String(globalThis.release !== undefined))
@@ -42,6 +44,10 @@ async function startRunner(address: string, memoryMb: number) {
     http: new Map([['app', 0]]),
     metrics: { host: address, port: 0 },
     insecure: false,
+    trustedProxies: new Map([
+      ['app', ['127.0.0.0/8']],
+      ['other', ['198.51.100.0/24']],
+    ]),
     memoryMb,
     spares: 0,
     logger: fixture.hostLines,
@@ -51,9 +57,9 @@ async function startRunner(address: string, memoryMb: number) {
 }
 
 /** Makes a request as a load balancer does, which has no certificate of its own, and verifies that of the server. */
-async function request(url: string, agent: Agent | false = false) {
+async function request(url: string, agent: Agent | false = false, headers = {}) {
   const ca = readFileSync(fixture.certs('client/ca.crt'))
-  const [response] = (await once(get(url, { ca, agent }), 'response')) as [IncomingMessage]
+  const [response] = (await once(get(url, { ca, agent, headers }), 'response')) as [IncomingMessage]
   return { status: response.statusCode, body: await text(response), connection: response.headers.connection }
 }
 
@@ -99,6 +105,11 @@ describe.runIf(process.platform === 'linux')('an app with one host and two runne
     for (const address of ADDRESSES) await certifyApp(address, ADDRESSES)
     await expect.poll(() => whileAwake(() => request(withoutHost.readyUrl))).toMatchObject({ status: 200 })
     expect(await request(withoutHost.url)).toMatchObject({ status: 200 })
+  })
+
+  it("believes the proxies of --trusted-proxies and the app's own, but not those of another app", async () => {
+    const headers = { 'x-forwarded-for': '203.0.113.7, 198.51.100.9, 192.0.2.1' }
+    expect(await request(`${withoutHost.url}/address`, false, headers)).toMatchObject({ body: '198.51.100.9' })
   })
 
   it('goes to sleep, and stays ready', async () => {
