@@ -16,12 +16,15 @@ as_root() {
   if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
 }
 
-# Debian has no Kubernetes server, so it comes from conda-forge.
+# Debian has neither a Kubernetes server nor Helm, so they come from conda-forge.
 install_kubernetes() {
-  local prefix="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/kubernetes"
-  export PATH="$PATH:$prefix/bin"
-  command -v kube-apiserver >/dev/null && return
-  micromamba create -q -y -p "$prefix" -c conda-forge kubernetes-server kubernetes-client etcd >&2
+  local prefix="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/kubernetes-1.34"
+  [ -x "$prefix/bin/kubelet" ] ||
+    micromamba create -q -y -p "$prefix" -c conda-forge kubernetes-{server,node,client}=1.34 kubernetes-helm=4 etcd coredns rclone traefik >&2
+  # The stage puts this first, because a machine may have another version of kubectl or Helm.
+  export KUBERNETES_BIN="$prefix/bin"
+  export PATH="$PATH:$KUBERNETES_BIN"
+  [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
 }
 
 prepare_machine() {
@@ -39,12 +42,17 @@ prepare_machine() {
   command -v nft >/dev/null || missing+=(nftables)
   command -v promtool >/dev/null || missing+=(prometheus)
   compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime)
-  # Only the full tier builds the container image, boots machines and runs PostgreSQL.
+  # Only the full tier builds the container image, boots machines and Kubernetes, and runs PostgreSQL.
   if [ "${0##*/}" = full ]; then
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
     command -v buildah >/dev/null || missing+=(buildah)
     command -v debootstrap >/dev/null || missing+=(debootstrap)
     command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
+    command -v containerd >/dev/null || missing+=(containerd runc)
+    command -v iptables >/dev/null || missing+=(iptables)
+    command -v catatonit >/dev/null || missing+=(catatonit)
+    command -v curl >/dev/null || missing+=(curl)
+    [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)
     [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
   fi
   if [ "${#missing[@]}" -gt 0 ]; then

@@ -14,7 +14,7 @@ COPY cli cli
 # The templates of `holdfast new`.
 COPY examples examples
 COPY deploy/haproxy.cfg deploy/
-COPY deploy/kubernetes deploy/kubernetes
+COPY deploy/helm deploy/helm
 COPY deploy/monitoring deploy/monitoring
 COPY deploy/systemd deploy/systemd
 RUN npm run package

@@ -2,13 +2,15 @@ import { isIP } from 'node:net'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { expectAccessName } from '../../src/common/access/policy.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
+import type { HelmRelease } from '../admin/kubernetes-secrets.js'
 import { commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { commaList, duration } from '../input/arguments.js'
 import { table } from '../output/tables.js'
-import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
+import { type OutputOptions, type Terminal, writeJson, writeResult } from '../output/terminal.js'
 
 const DAY_MS = 86_400_000
+const VALID_DAYS = 365
 
 interface CertFlags extends OutputOptions, Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
   readonly expiresIn: number
@@ -55,13 +57,46 @@ export function certCommand({ terminal }: Context): Command {
     .addOption(expiresInOption())
     .action((folder: string, flags: CertFlags) => issueAndPrint(terminal, folder, { ...flags, renew: true }))
 
-  return commandGroup('cert', {}, [create, renew])
+  return commandGroup('cert', {}, [create, renew, kubernetesCommand(terminal)])
 }
+
+function kubernetesCommand(terminal: Terminal): Command {
+  return localCommand('kubernetes', {
+    summary: 'print the Secrets that the Helm chart needs, creating what the folder lacks',
+    details: `
+Besides the certificates, the folder gets the keys secrets.key and backup.key. Keep a copy of it. The
+command never replaces these keys or the CA, and Kubernetes refuses Secrets that would. Run it again
+after adding an app, and after "holdfast cert renew". See docs/guides/kubernetes.md.`,
+    examples: ['holdfast cert kubernetes certs --namespace holdfast --apps shop | kubectl apply --server-side -f -'],
+    json: false,
+  })
+    .argument('<folder>', 'the folder that holds the CA and all certificates')
+    .requiredOption('--namespace <name>', 'the namespace of the Helm release', dnsLabel)
+    .option('--release <name>', 'the name of the Helm release', dnsLabel, 'holdfast')
+    .option('--apps <name,…>', 'the names in the value "apps"', (text, previous?: string[]) =>
+      commaList(text, previous).map(dnsLabel),
+    )
+    .option('--cluster-domain <name>', 'the value "clusterDomain"', dnsName, 'cluster.local')
+    .action(async (folder: string, flags: Omit<HelmRelease, 'apps'> & Partial<HelmRelease>) => {
+      const { kubernetesSecrets } = await import('../admin/kubernetes-secrets.js')
+      const { secrets, created } = await kubernetesSecrets(folder, { apps: [], ...flags, days: VALID_DAYS })
+      if (created.length > 0)
+        terminal.note(`created ${created.join(' and ')}. Keep a copy of ${folder}: no restore works without it.\n`)
+      await writeJson(terminal, { apiVersion: 'v1', kind: 'List', items: secrets })
+    })
+}
+
+function dnsLabel(text: string): string {
+  if (/^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/.test(text)) return text
+  throw new InvalidArgumentError('Expected up to 63 lower-case letters, digits and dashes, with no dash at either end.')
+}
+
+const dnsName = (text: string) => text.split('.').map(dnsLabel).join('.')
 
 const expiresInOption = () =>
   new Option('--expires-in <duration>', 'how long the certificates are valid')
     .argParser(duration({ minMs: DAY_MS, maxMs: 3_650 * DAY_MS }))
-    .default(365 * DAY_MS, '365d')
+    .default(VALID_DAYS * DAY_MS, `${VALID_DAYS}d`)
 
 async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlags): Promise<void> {
   const { node = [], host = [], user = [], expiresIn, cluster, renew } = flags

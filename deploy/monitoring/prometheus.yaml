@@ -38,10 +38,6 @@ scrape_configs:
       key_file: user-prometheus/tls.key
     dns_sd_configs:
       - names: [_metrics._tcp.holdfast-runner.holdfast.svc.cluster.local]
-    # An autoscaler finds a pod's metrics by these two labels.
-    relabel_configs:
-      - { source_labels: [__address__], regex: '([^.]+)\..*', target_label: pod }
-      - { target_label: namespace, replacement: holdfast }
   # The alerts expect a job name that starts with "backup-follow". Remove the job if you take only snapshots.
   - job_name: backup-follow
     scrape_interval: 15s

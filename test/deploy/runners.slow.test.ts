@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { parse, parseAllDocuments } from 'yaml'
+import { parse } from 'yaml'
 import { runnerCommand } from '../../cli/commands/runner.js'
 import type { Context } from '../../cli/context.js'
 import { formatPortRange } from '../../src/common/process/port-range.js'
@@ -8,13 +8,11 @@ import { DEFAULT_HOST_PORTS } from '../../src/platform/runner/node/service.js'
 import type { Runner } from '../../src/platform/runner/types.js'
 import { readDeployFile } from './manifests.js'
 
-const pod = parseAllDocuments(readDeployFile('kubernetes/runner.yaml')).at(-1)!.toJS().spec.template.spec
 const service = parse(readDeployFile('compose.yaml'), { merge: true }).services.runner
 const [, appFlags = ''] = /^APP_FLAGS=(.*)/m.exec(readDeployFile('systemd/runner.env'))!
 const unit = readDeployFile('systemd/holdfast-runner.service').replace('$APP_FLAGS', appFlags).replaceAll('\\\n', '')
 
 it.each([
-  ['Kubernetes', pod.containers[0].args.join(' '), pod.terminationGracePeriodSeconds],
   ['compose', service.command.join(' '), service.stop_grace_period],
   ['systemd', /^ExecStart=.*/m.exec(unit)![0], /^TimeoutStopSec=(.*)/m.exec(unit)![1]],
 ])('%s starts a runner with known flags and TLS, and gives it time to stop', (_, line, graceSeconds) => {
@@ -26,7 +24,6 @@ it.each([
 })
 
 it.each([
-  ['Kubernetes', pod.containers[0].args.join(' '), JSON.stringify(pod.containers[0].readinessProbe.httpGet)],
   ['compose', service.command.join(' '), service.healthcheck.test.join(' ')],
   ['systemd', /^ExecStart=.*/m.exec(unit)![0], unit],
 ])('%s gives a runner the ports that the reference lists, and checks its readiness', (_, line, check) => {
@@ -36,20 +33,14 @@ it.each([
   expect(check).toMatch(/https.*(7900|metrics).*\/readyz/i)
 })
 
-it('a pod advertises its name but does not listen on it, because the name may resolve to its old address', () => {
-  expect(pod.containers[0].args).toEqual(
-    expect.arrayContaining(['--listen=0.0.0.0', expect.stringMatching(/^--advertise=\$\(POD\)\./)]),
-  )
-})
-
 it('a runner without apps reports the metric of the autoscaler, and the reference lists every metric', async () => {
   const page = await renderRunnerMetrics(
     { reservedMemoryMb: 0, crashes: new Map(), demand: () => [] } as unknown as Runner,
     1,
     [],
   )
-  const [{ pods }] = parse(readDeployFile('kubernetes/runner-autoscaler.yaml')).spec.metrics
-  expect(page).toContain(`\n${pods.metric.name} 0\n`)
+  const [, metric] = /metric: \{ name: (\w+) \}/.exec(readDeployFile('helm/holdfast/templates/runners.yaml'))!
+  expect(page).toContain(`\n${metric} 0\n`)
   const namesIn = (text: string) => new Set(text.match(/holdfast_runner_\w+/g))
   expect(namesIn(readDeployFile('../docs/reference/metrics.md'))).toEqual(namesIn(page))
 })

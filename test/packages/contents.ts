@@ -144,6 +144,11 @@ export function contentsSuite(): void {
       expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(200_000)
     })
 
+    it('has the Helm chart, with a copy of the alerts to which the checkout links', () => {
+      const read = (path: string) => readFileSync(join(npm.path, 'node_modules/holdfast-server/deploy', path), 'utf8')
+      expect(read('helm/holdfast/alerts.yaml')).toBe(read('monitoring/alerts.yaml'))
+    })
+
     it("repeats only those modules of the SDK that need the SDK's optional peers", () => {
       expect(modulesIn('holdfast-server')).toContain('src/store/raft/core')
       const inSdk = new Set(modulesIn('holdfast'))

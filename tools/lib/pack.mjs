@@ -126,7 +126,9 @@ function writeTarball(root, spec, { files, copied }, destination) {
       mkdirSync(dirname(join(folder, path)), { recursive: true })
       writeFileSync(join(folder, path), text)
     }
-    for (const path of [...copied, 'LICENSE']) cpSync(join(root, path), join(folder, path), { recursive: true })
+    // npm leaves out symbolic links, such as that from the chart to the alerts.
+    for (const path of [...copied, 'LICENSE'])
+      cpSync(join(root, path), join(folder, path), { recursive: true, dereference: true })
     cpSync(join(root, 'tools', 'packages', `${spec.name}.md`), join(folder, 'README.md'))
     writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
     const [command, ...args] = [...npm(), 'pack', '--loglevel=error', '--pack-destination', destination]

@@ -83,8 +83,12 @@ export const LONGEST = [
   'test/app/http/help-desk.slow.test.ts',
 ]
 
-/** These overload every core on purpose, and check what is still served. They run one by one, after all other files. */
-export const ALONE = ['test/app/http/admission/deployed.full.test.ts', 'test/deploy/launch-day.full.test.ts']
+/** These load every core, and check what is still served. They run one by one, after all other files. */
+export const ALONE = [
+  'test/app/http/admission/deployed.full.test.ts',
+  'test/deploy/launch-day.full.test.ts',
+  'test/kubernetes/guide.full.test.ts',
+]
 
 /**
  * Files that get a process of their own. All others share one process per core, because loading the code and warming up

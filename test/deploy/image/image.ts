@@ -24,29 +24,51 @@ export function runArguments(image: Image, options: readonly string[], program: 
   return [...image.storage, 'run', '--isolation=chroot', '--no-hosts', ...options, image.container, '--', ...program]
 }
 
+/** Buildah, with a stand-in for the official Node.js image. It keeps all images and containers in a folder. */
+export class ImageBuilder {
+  /** The options with which `buildah` finds the images. */
+  readonly storage: readonly string[]
+  readonly #npmOptions: readonly string[]
+
+  private constructor(folder: string, npmOptions: readonly string[]) {
+    // The vfs driver and chroot isolation also work where the tests themselves run in a container.
+    this.storage = ['--storage-driver=vfs', `--root=${folder}/storage`, `--runroot=${folder}/run`]
+    this.#npmOptions = npmOptions
+  }
+
+  static async create(folder: string): Promise<ImageBuilder> {
+    const builder = new ImageBuilder(folder, await mountNpmSettings(folder))
+    const base = await builder.buildah('from', 'scratch')
+    await installBase(await builder.buildah('mount', base))
+    await builder.buildah('config', '--env=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', base)
+    await builder.buildah('commit', '--rm', base, 'base')
+    return builder
+  }
+
+  buildah(...args: string[]): Promise<string> {
+    return outputOf('buildah', ...this.storage, ...args)
+  }
+
+  /** Builds a Dockerfile whose argument `BASE` names the Node.js image. */
+  async build(tag: string, file: string, context: string): Promise<void> {
+    const options = ['--isolation=chroot', '--pull-never', '--build-arg=BASE=localhost/base', ...this.#npmOptions]
+    await this.buildah('bud', ...options, `--tag=${tag}`, `--file=${file}`, context)
+  }
+}
+
 /** Builds deploy/Dockerfile, and keeps all images and containers in `folder`. */
 export async function buildImage(folder: string): Promise<Image> {
-  // The vfs driver and chroot isolation also work where the tests themselves run in a container.
-  const storage = ['--storage-driver=vfs', `--root=${folder}/storage`, `--runroot=${folder}/run`]
-  const buildah = (...args: string[]) => outputOf('buildah', ...storage, ...args)
-
-  const base = await buildah('from', 'scratch')
-  await installBase(await buildah('mount', base))
-  await buildah('config', '--env=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', base)
-  await buildah('commit', '--rm', base, 'base')
-
-  const npmOptions = await mountNpmSettings(folder)
-  const buildOptions = ['--isolation=chroot', '--pull-never', '--build-arg=BASE=localhost/base', '--tag=holdfast']
-  await buildah('bud', ...buildOptions, ...npmOptions, `--file=${root}/deploy/Dockerfile`, root)
+  const builder = await ImageBuilder.create(folder)
+  await builder.build('holdfast', join(root, 'deploy/Dockerfile'), root)
 
   // All programs share one container, because vfs copies the whole image for each.
-  const container = await buildah('from', '--pull-never', 'localhost/holdfast')
-  const { config } = JSON.parse(await buildah('inspect', container)).OCIv1
+  const container = await builder.buildah('from', '--pull-never', 'localhost/holdfast')
+  const { config } = JSON.parse(await builder.buildah('inspect', container)).OCIv1
   return {
-    rootfs: await buildah('mount', container),
+    rootfs: await builder.buildah('mount', container),
     entrypoint: config.Entrypoint,
     command: config.Cmd,
-    storage,
+    storage: builder.storage,
     container,
   }
 }

@@ -1,0 +1,106 @@
+/** Makes the Secrets of the Helm chart, whose templates/certificates.yaml asks cert-manager for the same certificates. */
+import { createHash } from 'node:crypto'
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { ROOT } from '../../src/common/access/policy.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
+import type { CertificateRequest } from '../../src/common/security/ca.js'
+import { CERTIFICATE_FILES } from '../../src/common/security/certificates.js'
+import { generateSecretsKey } from '../../src/platform/deploy/secrets.js'
+import { generateBackupKey } from '../../src/server/backup/stores/key.js'
+import { issueCertificates } from './cert-folder.js'
+
+const KEYS = [
+  { secret: 'secrets-key', file: 'secrets.key', generate: generateSecretsKey },
+  { secret: 'backup-key', file: 'backup.key', generate: generateBackupKey },
+]
+
+export interface HelmRelease {
+  readonly namespace: string
+  readonly release: string
+  readonly clusterDomain: string
+  readonly apps: readonly string[]
+}
+
+/**
+ * Adds to `folder` the certificates and keys that it lacks for this release, and returns them all as Secrets. `created`
+ * has the paths of new keys.
+ */
+export async function kubernetesSecrets(folder: string, options: HelmRelease & { readonly days: number }) {
+  const subjects = subjectsOf(options)
+  await issueMissing(folder, [...subjects.values()], options.days)
+
+  const secretOf = (name: string, data: Readonly<Record<string, string>>, fields: object) => ({
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: `${options.release}-${name}`, namespace: options.namespace },
+    ...fields,
+    data,
+  })
+  // Kubernetes never changes a Secret's type. So it accepts renewed certificates, but not those of another CA.
+  const ca = await readData(join(folder, 'client'), [CERTIFICATE_FILES.ca])
+  const type = `holdfast/ca-${createHash('sha256').update(ca[CERTIFICATE_FILES.ca]!).digest('hex').slice(0, 16)}`
+  const secrets = [secretOf('ca', ca, { type })]
+  for (const [secret, { kind, name }] of subjects) {
+    const data = await readData(join(folder, `${kind}-${name}`), Object.values(CERTIFICATE_FILES))
+    secrets.push(secretOf(secret, data, { type }))
+  }
+
+  const created: string[] = []
+  for (const { secret, file, generate } of KEYS) {
+    if (await createFile(join(folder, file), generate())) created.push(join(folder, file))
+    secrets.push(secretOf(secret, await readData(folder, [file]), { immutable: true }))
+  }
+  return { secrets, created }
+}
+
+/** Returns the subject of each certificate, by the name of its Secret without that of the release. */
+function subjectsOf({ namespace, release, clusterDomain, apps }: HelmRelease): Map<string, CertificateRequest> {
+  const service = (suffix: string) => `${release}${suffix}.${namespace}.svc`
+  const host = (name: string, ...hosts: string[]) => ({ kind: 'host', name, hosts }) as const
+  const subjects = new Map<string, CertificateRequest>([
+    // `kubectl port-forward` listens on loopback.
+    ['node', { kind: 'node', name: 'all', hosts: [service(''), `*.${service('')}`, '127.0.0.1'] }],
+    ['root', { kind: 'user', name: ROOT, hosts: [] }],
+    ['runner', host('runner', service('-runner'), `*.${service('-runner')}.${clusterDomain}`)],
+    ['console', host('console', service('-console'), 'localhost')],
+    ['saver', host('saver', service('-backup-follow'))],
+    ['prometheus', { kind: 'user', name: 'prometheus', hosts: [] }],
+  ])
+  for (const app of apps) {
+    if (subjects.get(app)?.name === app)
+      throw invalidArgument('the name of an app', app, "one that none of the chart's own users has")
+    const name = service(`-app-${app}`)
+    subjects.set(`app-${app}`, host(app, name, `${name}.${clusterDomain}`, `*.${namespace}.pod.${clusterDomain}`))
+  }
+  return subjects
+}
+
+/** A certificate that lacks a name is issued again, and keeps the names that it has. */
+async function issueMissing(folder: string, wanted: readonly CertificateRequest[], days: number): Promise<void> {
+  const existing = await issueCertificates(folder, { subjects: [], days })
+  const subjects = wanted.flatMap((subject) => {
+    const old = existing.find(({ kind, name }) => kind === subject.kind && name === subject.name)
+    if (old === undefined) return [subject]
+    const missing = subject.hosts.filter((host) => !old.hosts.includes(host))
+    return missing.length === 0 ? [] : [{ ...subject, hosts: [...old.hosts, ...missing] }]
+  })
+  await issueCertificates(folder, { subjects, days })
+}
+
+async function readData(folder: string, files: readonly string[]): Promise<Record<string, string>> {
+  const data: Record<string, string> = {}
+  for (const file of files) data[file] = await readFile(join(folder, file), 'base64')
+  return data
+}
+
+/** Returns false, and changes nothing, if the file exists. */
+async function createFile(path: string, text: string): Promise<boolean> {
+  try {
+    await writeFile(path, text, { flag: 'wx', mode: 0o600, flush: true })
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
+    throw error
+  }
+}

@@ -1,0 +1,310 @@
+// Checks what the chart renders. guide.full.test.ts runs it in a real cluster.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import ts from 'typescript'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { parse, parseAllDocuments } from 'yaml'
+import { kubernetesSecrets } from '../../cli/admin/kubernetes-secrets.js'
+import { runnerCommand } from '../../cli/commands/runner.js'
+import type { Context } from '../../cli/context.js'
+import { STOP_MS_MAX } from '../../cli/node/stop.js'
+import { parseCertificate } from '../../src/common/security/ca.js'
+import { root } from '../conventions/project.js'
+import { readDeployFile } from '../deploy/manifests.js'
+import { allValues, mergeValues, type Values, valuesOf } from './guide.js'
+
+const CHART = join(root, 'deploy/helm/holdfast')
+/** They are generated from the schemas of these projects. Only their types are used, and only here. */
+const SCHEMA_PACKAGES = ['@kubernetes-models/cert-manager@6.0.0', '@kubernetes-models/prometheus-operator@6.0.0']
+
+const INGRESS = { expose: 'Ingress', host: 'shop.example.com' }
+const CONTROLLER = { trustedProxies: ['10.244.0.0/16'], controllerNamespace: 'ingress' }
+const RESTORE = { location: 's3://backups/earlier', at: '1234567890123456', name: 'second' }
+const EVERYTHING = {
+  clusterDomain: 'k8s.example.org',
+  tls: { issuerRef: { name: 'ca', kind: 'Issuer' } },
+  runners: { autoscaling: { maxReplicas: 5 } },
+  apps: [
+    { name: 'shop', ...INGRESS },
+    { name: 'game', podSelector: { app: 'game' } },
+    { name: 'api', expose: 'LoadBalancer' },
+  ],
+  ingress: CONTROLLER,
+  backup: { location: 's3://backups/first' },
+  monitoring: { enabled: true, labels: { release: 'prometheus' } },
+}
+
+/** The tests reach into many kinds of resource. */
+type Resource = ReturnType<typeof parse>
+
+let folder: string
+
+function helmTemplate(values: Values, { chart = CHART, release = 'db' } = {}) {
+  const input = JSON.stringify(mergeValues(valuesOf('Installing')[0]!, values))
+  const args = ['template', release, chart, '--namespace=prod', '--kube-version=1.30.0', '--values=-']
+  return spawnSync('helm', args, { input, encoding: 'utf8' })
+}
+
+function render(values: Values, options?: { chart: string }): Resource[] {
+  const { status, stdout, stderr } = helmTemplate(values, options)
+  expect(status, stderr).toBe(0)
+  return parseAllDocuments(stdout).flatMap((document) => document.toJS() ?? [])
+}
+
+const ofKind = (resources: Resource[], kind: string) => resources.filter((each) => each.kind === kind)
+const named = (resources: Resource[], kind: string, name: string) =>
+  ofKind(resources, kind).find(({ metadata }) => metadata.name.startsWith(name))
+const podOf = ({ spec }: Resource) => (spec.jobTemplate?.spec ?? spec).template?.spec
+const secretsFor = (apps: string[]) =>
+  kubernetesSecrets(join(folder, 'certs'), {
+    namespace: 'prod',
+    release: 'db',
+    clusterDomain: EVERYTHING.clusterDomain,
+    apps,
+    days: 1,
+  })
+
+describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (needs helm)', () => {
+  let everything: Resource[]
+
+  beforeAll(() => {
+    folder = mkdtempSync(join(tmpdir(), 'holdfast-chart-'))
+    everything = render(EVERYTHING)
+  })
+  afterAll(() => rmSync(folder, { recursive: true }))
+
+  it('passes helm lint', () => {
+    const input = JSON.stringify(mergeValues(valuesOf('Installing')[0]!, EVERYTHING))
+    expect(
+      execFileSync('helm', ['lint', '--strict', CHART, '--values=-'], { input, stdio: 'pipe' }).toString(),
+    ).toContain('0 chart(s) failed')
+  })
+
+  it('has the version of Holdfast', () => {
+    const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    expect(parse(readDeployFile('helm/holdfast/Chart.yaml'))).toMatchObject({ version, appVersion: version })
+  })
+
+  it('accepts all values of the guide, in their order', () => {
+    let values: Values = {}
+    for (const block of allValues()) {
+      values = mergeValues(values, block)
+      expect(render(values)).not.toEqual([])
+    }
+  })
+
+  it('renders the same each time, and has no hooks', () => {
+    expect(render(EVERYTHING)).toEqual(everything)
+    expect(JSON.stringify(everything)).not.toContain('helm.sh/hook')
+  })
+
+  it('renders the same once it is packaged, with the alerts inside', () => {
+    const packed = execFileSync('helm', ['package', CHART, '--destination', folder], { stdio: 'pipe' }).toString()
+    expect(render(EVERYTHING, { chart: /\S+\.tgz/.exec(packed)![0] })).toEqual(everything)
+  })
+
+  it.each<[string, Values, RegExp]>([
+    ['a misspelled name', { nodes: { replica: 5 } }, /\/nodes.*'replica' not allowed/],
+    ['a misspelled name in an app', { apps: [{ name: 'shop', hosts: 'a' }] }, /\/apps\/0.*'hosts' not allowed/],
+    ['no image', { image: { repository: '' } }, /image.repository is missing/],
+    ['a tag in the repository', { image: { repository: 'example.org:5000/holdfast:1' } }, /\/image\/repository/],
+    ['no tag', { runners: { tag: '' } }, /runners.tag is missing/],
+    ['a tag that YAML reads as a number', { nodes: { tag: 0.7 } }, /\/nodes\/tag.*want string/],
+    ['runners ahead of the nodes', { nodes: { tag: '0.9.3' }, runners: { tag: '0.10.0' } }, /upgrade the nodes first/],
+    ['no runner', { runners: { replicas: 0 } }, /\/runners\/replicas/],
+    ['a size without a unit', { nodes: { storageSize: '20' } }, /\/nodes\/storageSize/],
+    ['memory in thousandths of a byte', { runners: { resources: { limits: { memory: '512m' } } } }, /limits\/memory/],
+    ['an autoscaler below the replicas', { runners: { autoscaling: { maxReplicas: 1 } } }, /at least runners.replicas/],
+    ['an issuer without a name', { tls: { issuerRef: { kind: 'Issuer' } } }, /\/tls\/issuerRef.*name/],
+    ['an app that cannot name a Service', { apps: [{ name: 'my_shop' }] }, /\/apps\/0\/name.*my_shop/],
+    ['an app twice', { apps: [{ name: 'shop' }, { name: 'shop' }] }, /shop twice/],
+    ['an app that would be root', { apps: [{ name: 'root' }] }, /an app is named root/],
+    ['a flag as a permission', { apps: [{ name: 'shop', permissions: ['--help'] }] }, /permissions\/0/],
+    ['an Ingress without a host', { apps: [{ name: 'shop', expose: 'Ingress' }] }, /no host/],
+    ['a certificate without an Ingress', { apps: [{ name: 'shop', tlsSecret: 'a' }] }, /but no Ingress/],
+    ['an Ingress without proxies', { apps: [{ name: 'shop', ...INGRESS }] }, /trustedProxies is empty/],
+    ['everybody as a proxy', { ingress: { trustedProxies: ['0.0.0.0/0'] } }, /trustedProxies\/0/],
+    [
+      "an Ingress without the controller's namespace",
+      { apps: [{ name: 'shop', ...INGRESS }], ingress: { ...CONTROLLER, controllerNamespace: '' } },
+      /controllerNamespace is missing/,
+    ],
+    ['backups inside a pod', { backup: { location: '/backups' } }, /\/backup\/location/],
+    ['a retention without a unit', { backup: { retention: '7' } }, /\/backup\/retention/],
+    ['a restore without a time', { restore: { ...RESTORE, at: '' } }, /a restore needs all/],
+    ['a restore without a location', { restore: { ...RESTORE, location: '' } }, /a restore needs all/],
+    ['backups into the restored location', { restore: RESTORE, backup: { location: RESTORE.location } }, /of its own/],
+  ])('refuses %s', (_, values, message) => {
+    expect(helmTemplate(values)).toMatchObject({ status: 1, stderr: expect.stringMatching(message) })
+  })
+
+  it('gives every name room for the longest release and app, and refuses a longer release', () => {
+    const values = { ...EVERYTHING, apps: [{ name: 'a'.repeat(30) }] }
+    const { stdout } = helmTemplate(values, { release: 'r'.repeat(28) })
+    const lengths = parseAllDocuments(stdout).map((each) => each.toJS()?.metadata.name.length ?? 0)
+    expect(Math.max(...lengths)).toBe(63)
+    expect(helmTemplate(values, { release: 'r'.repeat(29) }).stderr).toContain("the release's name")
+  })
+
+  it.each<[string, Values, string[]]>([
+    ['the tag of the nodes', { nodes: { tag: '0.7.1' } }, ['node']],
+    [
+      'the tag of the runners',
+      { runners: { tag: '0.6.9' } },
+      ['backup', 'backup-follow', 'console', 'runner', 'setup'],
+    ],
+    ['the list of apps', { apps: [{ name: 'other' }] }, ['runner', 'setup']],
+    ['the number of nodes', { nodes: { replicas: 5 } }, []],
+  ])('replaces only the pods that %s affects', (_, change, components) => {
+    const before = new Set(everything.map((each) => JSON.stringify(podOf(each))))
+    const replaced = render(mergeValues(EVERYTHING, change)).filter((each) => !before.has(JSON.stringify(podOf(each))))
+    expect(replaced.map(({ metadata }) => metadata.labels['app.kubernetes.io/component']).sort()).toEqual(components)
+  })
+
+  it('passes permissions on literally, whatever Kubernetes and the shell would make of them', () => {
+    const permissions = ['read:["it\'s",*]', 'write:$(HOLDFAST_CERTS) `id` $$ #/*']
+    const job = named(render({ apps: [{ name: 'shop', permissions }] }), 'Job', 'db-setup')
+    const script = podOf(job).containers[0].args[0].replaceAll(/\$\$|\$\(HOLDFAST_CERTS\)/g, (found: string) =>
+      found === '$$' ? '$' : 'expanded',
+    )
+    const args = execFileSync('sh', ['-ec', `holdfast() { printf '%s\\n' "$@"; }\n${script}`]).toString()
+    expect(args).toContain(['shop', 'host:shop', ...permissions, 'user'].join('\n'))
+  })
+
+  it('gives nodes and runners time to stop', () => {
+    const graceMsOf = (kind: string, name: string) =>
+      podOf(named(everything, kind, name)).terminationGracePeriodSeconds * 1_000
+    expect(graceMsOf('StatefulSet', 'db')).toBeGreaterThanOrEqual(STOP_MS_MAX + 5_000)
+    const { shutdownGracePeriod } = runnerCommand({} as Context).opts()
+    expect(graceMsOf('Deployment', 'db-runner')).toBeGreaterThan(shutdownGracePeriod + 10_000)
+  })
+
+  it('starts nothing but the restore while `restore` is set, and keeps the volumes that the nodes will use', () => {
+    const resources = render({ ...EVERYTHING, restore: RESTORE })
+    expect(new Set(resources.map(({ kind }) => kind))).toEqual(new Set(['Certificate', 'PersistentVolumeClaim', 'Job']))
+    const kept = { annotations: { 'helm.sh/resource-policy': 'keep' } }
+    expect(ofKind(resources, 'PersistentVolumeClaim')).toMatchObject(
+      [0, 1, 2].map((ordinal) => ({ metadata: { name: `data-db-${ordinal}`, ...kept } })),
+    )
+  })
+
+  describe('a proxy', () => {
+    it('is trusted only by the app with an Ingress, whose Service takes no traffic from outside', () => {
+      const { args } = podOf(named(everything, 'Deployment', 'db-runner')).containers[0]
+      expect(args.join(' ').match(/--trusted-proxies\S*/g)).toEqual(['--trusted-proxies=shop=10.244.0.0/16'])
+      expect(named(everything, 'Service', 'db-app-shop').spec.type).toBe('ClusterIP')
+    })
+
+    it("can reach that app's port only from the namespaces of the controller and of the release", () => {
+      const portOf = (app: string) => ({ port: named(everything, 'Service', `db-app-${app}`).spec.ports[0].targetPort })
+      const controller = { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'ingress' } } }
+      expect(named(everything, 'NetworkPolicy', 'db-runner').spec.ingress).toEqual([
+        { ports: [{ port: 'metrics' }, portOf('api')] },
+        { ports: [portOf('shop')], from: [controller] },
+        { from: [{ podSelector: {} }] },
+      ])
+    })
+  })
+
+  describe('certificates', () => {
+    it('are mounted only by the pods that need them', () => {
+      const mounted = everything.filter(podOf).map((each) => {
+        const secrets = podOf(each).volumes.flatMap(({ secret }: Resource) => secret?.secretName.slice(3) ?? [])
+        return [each.metadata.labels['app.kubernetes.io/component'], secrets]
+      })
+      expect(Object.fromEntries(mounted)).toEqual({
+        node: ['node'],
+        setup: ['root'],
+        runner: ['runner', 'secrets-key', 'app-shop', 'app-api'],
+        console: ['console'],
+        backup: ['saver', 'backup-key'],
+        'backup-follow': ['saver', 'backup-key'],
+      })
+    })
+
+    it('are the same from cert-manager as from `holdfast cert kubernetes`', async () => {
+      const { secrets } = await secretsFor(['shop', 'game'])
+      const issued = secrets
+        .filter(({ data }) => data['tls.crt'] !== undefined)
+        .map(({ metadata, data }) => {
+          const { kind, name, hosts } = parseCertificate(Buffer.from(data['tls.crt']!, 'base64').toString())
+          return { secret: metadata.name, kind, name, hosts }
+        })
+      const resources = render({ ...EVERYTHING, apps: [{ name: 'shop' }, { name: 'game', podSelector: { a: 'b' } }] })
+      const requested = ofKind(resources, 'Certificate').map(({ spec }) => ({
+        secret: spec.secretName,
+        kind: spec.subject.organizationalUnits[0],
+        name: spec.commonName,
+        hosts: [...(spec.dnsNames ?? []), ...(spec.ipAddresses ?? [])],
+      }))
+      expect(new Set(requested)).toEqual(new Set(issued))
+    })
+  })
+
+  describe('the alerts', () => {
+    const rulesOf = ({ groups }: Resource) => groups.flatMap(({ rules }: Resource) => rules)
+    const shipped = readDeployFile('monitoring/alerts.yaml')
+
+    it("are those of deploy/monitoring, with the release's own cron job", () => {
+      const expected = parse(shipped.replaceAll('cronjob="holdfast-backup"', 'cronjob="db-backup",namespace="prod"'))
+      expect(named(everything, 'PrometheusRule', 'db').spec).toEqual(expected)
+    })
+
+    it('do not miss a daily backup that is turned off', () => {
+      const { spec } = named(render({ monitoring: { enabled: true } }), 'PrometheusRule', 'db')
+      const namesIn = (file: Resource): string[] => rulesOf(file).map(({ alert }: Resource) => alert)
+      const dropped = namesIn(parse(shipped)).filter((name) => !namesIn(spec).includes(name))
+      expect(dropped).toEqual(['HoldfastBackupTooOld', 'HoldfastBackupMissing'])
+    })
+
+    it('find one PodMonitor for each job that they select', () => {
+      const jobs = ofKind(everything, 'PodMonitor').map(
+        ({ spec }) => spec.podMetricsEndpoints[0].relabelings[0].replacement,
+      )
+      const selected = new Set(shipped.match(/(?<=job=~")[\w-]+(?=\.\*")/g))
+      expect(jobs.sort()).toEqual([...selected].map((job) => `${job}/prod/db`).sort())
+    })
+  })
+
+  describe('the resources of cert-manager and the Prometheus Operator (need the npm registry)', () => {
+    const MODULES: Readonly<Record<string, string>> = {
+      'cert-manager.io/v1': '@kubernetes-models/cert-manager',
+      'monitoring.coreos.com/v1': '@kubernetes-models/prometheus-operator',
+    }
+    const custom = () => everything.filter(({ apiVersion }) => apiVersion in MODULES)
+
+    /** Unlike the validators of these packages, the compiler also finds unknown fields. */
+    function typeErrorsOf(resources: Resource[]): string[] {
+      const lines = resources.map(
+        (each, at) =>
+          `const resource${at}: import('${MODULES[each.apiVersion]}/${each.apiVersion}').I${each.kind} = ${JSON.stringify(each)}`,
+      )
+      const file = join(folder, 'schemas/resources.mts')
+      writeFileSync(file, lines.join('\n'))
+      const options = { strict: true, module: ts.ModuleKind.NodeNext, skipLibCheck: true, types: [] }
+      const errors = ts.getPreEmitDiagnostics(ts.createProgram([file], options))
+      return errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))
+    }
+
+    beforeAll(() => {
+      const prefix = join(folder, 'schemas')
+      mkdirSync(prefix)
+      const flags = ['--prefix', prefix, '--ignore-scripts', '--no-audit', '--engine-strict=false', '--prefer-offline']
+      execFileSync('npm', ['install', ...flags, ...SCHEMA_PACKAGES], { stdio: 'pipe' })
+    })
+
+    it('match their schemas', () => {
+      expect(new Set(custom().map(({ kind }) => kind))).toEqual(
+        new Set(['Certificate', 'PodMonitor', 'PrometheusRule']),
+      )
+      expect(typeErrorsOf(custom())).toEqual([])
+    })
+
+    it('would not match with a misspelled field or value', () => {
+      const text = JSON.stringify(custom()).replace('serverName', 'servername').replace('client auth', 'clientAuth')
+      expect(typeErrorsOf(JSON.parse(text)).join('\n')).toMatch(/clientAuth.*servername|servername.*clientAuth/s)
+    })
+  })
+})
