@@ -27,6 +27,14 @@ install_kubernetes() {
   [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
 }
 
+# The test of the release workflow needs these, which Debian lacks too.
+install_release_tools() {
+  local prefix="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/release"
+  export PATH="$PATH:$prefix/bin"
+  command -v actionlint >/dev/null && command -v helm >/dev/null && return
+  micromamba create -q -y -p "$prefix" -c conda-forge actionlint kubernetes-helm shellcheck >&2
+}
+
 prepare_machine() {
   local missing=()
   python_with_grpc >/dev/null || missing+=(python3 python3-grpcio)
@@ -61,6 +69,8 @@ prepare_machine() {
   fi
 
   if [ "${0##*/}" = full ]; then install_kubernetes; fi
+
+  if [ "${0##*/}" = full ]; then install_release_tools; fi
 
   # Everything is installed now, so a test that skips itself points to a broken machine.
   export HOLDFAST_NO_SKIP="${HOLDFAST_NO_SKIP:-1}"

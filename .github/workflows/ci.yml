@@ -3,11 +3,12 @@ name: CI
 on:
   push:
     branches: [main]
-    tags: ['v*']
   pull_request:
   schedule:
     - cron: '17 3 * * 1'
   workflow_dispatch:
+  # release.yml calls this workflow for a tag.
+  workflow_call:
 
 permissions:
   contents: read

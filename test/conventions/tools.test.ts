@@ -105,7 +105,7 @@ describe('a command started by the tools', () => {
 describe('tools', () => {
   it('import no packages, because they run before the packages are installed', () => {
     // The code generators and the packer are imported lazily, after the installation.
-    const lazy = ['bundle-client', 'bundle-sdk', 'emit-codecs', 'imports', 'pack'].map(
+    const lazy = ['bundle-client', 'bundle-sdk', 'chart', 'emit-codecs', 'imports', 'pack'].map(
       (name) => `tools/lib/${name}.mjs`,
     )
     const scripts = filesUnder('tools', '.mjs').filter((path) => !lazy.includes(path))

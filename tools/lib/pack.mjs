@@ -14,8 +14,11 @@ import { SDK, SERVER } from './packages.mjs'
 
 const SHARED = '\0shared:'
 
-/** Writes both tarballs to `destination`, and returns their paths. The checkout must have been built. */
-export async function pack(root, destination) {
+/**
+ * Writes both tarballs to `destination`, and returns their paths. The checkout must have been built. `fields` are added
+ * to the package.json of both.
+ */
+export async function pack(root, destination, fields = {}) {
   const dist = join(root, 'dist')
   const sdkCode = readReachable(dist, [...Object.values(SDK.exports), ...SDK.programs], '.js')
   const sdkTypes = readReachable(dist, Object.values(SDK.exports), '.d.ts')
@@ -29,11 +32,15 @@ export async function pack(root, destination) {
 
   mkdirSync(destination, { recursive: true })
   return [
-    writeTarball(root, SDK, { files: sdkFiles, copied: SDK.files }, destination),
+    writeTarball(root, SDK, { files: sdkFiles, copied: SDK.files, fields }, destination),
     writeTarball(
       root,
       SERVER,
-      { files: serverFiles, copied: [...SERVER.files, ...documentationFiles(root), ...(await templateFiles(root))] },
+      {
+        files: serverFiles,
+        copied: [...SERVER.files, ...documentationFiles(root), ...(await templateFiles(root))],
+        fields,
+      },
       destination,
     ),
   ]
@@ -112,13 +119,13 @@ async function bundleServer(root, { cli, sdk, shared }) {
   return output.map(({ fileName, code }) => [fileName, code])
 }
 
-function writeTarball(root, spec, { files, copied }, destination) {
+function writeTarball(root, spec, { files, copied, fields }, destination) {
   const modules = [...files].filter(([path]) => !path.endsWith('.map'))
   const specifiers = modules.flatMap(([path, text]) => importsIn(path, text).map(({ specifier }) => specifier))
   const imported = new Set(specifiers.map(packageOf).filter((name) => name !== null && name !== spec.name))
   const readJson = (name) => JSON.parse(readFileSync(join(root, name), 'utf8'))
   const project = { checkout: readJson('package.json'), lock: readJson('package-lock.json') }
-  const manifest = manifestOf(spec, project, imported)
+  const manifest = { ...manifestOf(spec, project, imported), ...fields }
 
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-pack-'))
   try {
