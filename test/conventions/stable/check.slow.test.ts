@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { readText } from '../pages.js'
 import { root } from '../project.js'
 import { checkList, type Surface, surfaceOf } from './list.js'
-import { stableCalls, stableCommands, stableMetrics, stableVariables } from './surfaces.js'
+import { stableCalls, stableCommands, stableMetrics, stableValues, stableVariables } from './surfaces.js'
 import { stableTypes } from './types.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-stable-'))
@@ -130,6 +130,16 @@ describe('the commands', () => {
     expect(brokenBy(commandsOf(logs()), commandsOf(...commands))).toContain(name)
   })
 
+  const format = (...choices: string[]) => logs().addOption(new Option('--format <name>').choices(choices))
+
+  it.each([
+    ['removing a choice', format('text', 'csv'), format('text'), '--format=csv'],
+    ['removing an argument', logs().argument('<app>'), logs(), '(with argument 1)'],
+    ['requiring an argument', logs().argument('[app]'), logs().argument('<app>'), '(without argument 1)'],
+  ])('fail after %s', (_, before, after, name) => {
+    expect(brokenBy(commandsOf(before), commandsOf(after))).toEqual([`command holdfast logs ${name}`])
+  })
+
   it.each([
     ['a command', new Command('bench'), 'command holdfast bench'],
     ['a flag', logs().option('--search'), 'command holdfast logs --search'],
@@ -146,6 +156,11 @@ describe('the commands', () => {
     const before = commandsOf(logs().option('--search'), new Command('recovery'))
     expect(brokenBy(before, commandsOf(...commands))).toEqual([])
   })
+})
+
+it('the values fail after a class is exported as a type only', () => {
+  const valuesOf = (module: object) => stableValues(surfaceOf(['holdfast Failure']), new Map([['holdfast', module]]))
+  expect(brokenBy(valuesOf({ Failure: Error, experimental: 1 }), valuesOf({}))).toEqual(['value holdfast Failure'])
 })
 
 describe('the metrics', () => {

@@ -6,7 +6,7 @@ import { createProgram } from '../../../cli/program.js'
 import { readText } from '../pages.js'
 import { root } from '../project.js'
 import { checkList } from './list.js'
-import { stableCalls, stableCommands, stableMetrics, stableVariables } from './surfaces.js'
+import { stableCalls, stableCommands, stableMetrics, stableValues, stableVariables } from './surfaces.js'
 import { stableTypes } from './types.js'
 
 const { compilerOptions } = JSON.parse(readText('tsconfig.json'))
@@ -20,8 +20,13 @@ const entries = new Map(
 )
 const { options } = ts.convertCompilerOptionsFromJson(compilerOptions, root)
 
+const types = stableTypes(ts.createProgram([...entries.values()], options), entries)
+const modules = new Map<string, object>()
+for (const [importPath, file] of entries) modules.set(importPath, await import(file.replace(/d\.ts$/, 'js')))
+
 const surfaces = [
-  stableTypes(ts.createProgram([...entries.values()], options), entries),
+  types,
+  stableValues(types, modules),
   // No command is run, so none needs a context.
   stableCommands(await createProgram({} as Context)),
   stableMetrics(readText('docs/reference/metrics.md')),

@@ -1,4 +1,4 @@
-// Names the stable commands, metrics, environment variables and parts of the gRPC API.
+// Names the stable values, commands, metrics, environment variables and parts of the gRPC API.
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { createFileRegistry, type DescEnum, type DescMessage, fromBinary, ScalarType } from '@bufbuild/protobuf'
@@ -16,12 +16,27 @@ export function stableCommands(program: Command): Surface {
     for (const option of command.options.filter((each) => levelOf(command, each) === 'stable')) {
       const flags = [option.long, option.short].filter((flag) => flag !== undefined)
       yield* flags.map((flag) => `${path} ${flag}`)
+      const choices = option.argChoices ?? []
+      yield* flags.slice(0, 1).flatMap((flag) => choices.map((choice) => `${path} ${flag}=${choice}`))
+    }
+    for (const [at, { required }] of command.registeredArguments.entries()) {
+      yield `${path} (with argument ${at + 1})`
+      if (!required) yield `${path} (without argument ${at + 1})`
     }
     for (const subcommand of command.commands) {
       for (const name of [subcommand.name(), ...subcommand.aliases()]) yield* namesOf(subcommand, `${path} ${name}`)
     }
   }
   return surfaceOf([...namesOf(program, `command ${program.name()}`)])
+}
+
+/**
+ * Names the stable exports that exist at run time. The compiler's view does not change if a class is exported as a type only,
+ * but deployed code then fails to load. `modules` has the exports of each import path.
+ */
+export function stableValues(types: Surface, modules: ReadonlyMap<string, object>): Surface {
+  const names = [...modules].flatMap(([path, module]) => Object.keys(module).map((name) => `${path} ${name}`))
+  return surfaceOf(names.filter((name) => types.has(name)).map((name) => `value ${name}`))
 }
 
 /** Returns the second column of each metric's row in docs/reference/metrics.md. Other tests compare the rows with the code. */
