@@ -30,28 +30,37 @@ export async function kubernetesSecrets(folder: string, options: HelmRelease & {
   const subjects = subjectsOf(options)
   await issueMissing(folder, [...subjects.values()], options.days)
 
-  const secretOf = (name: string, data: Readonly<Record<string, string>>, fields: object) => ({
+  const secretOf = (name: string, type: string, data: Readonly<Record<string, string>>) => ({
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { name: `${options.release}-${name}`, namespace: options.namespace },
-    ...fields,
+    type,
     data,
   })
-  // Kubernetes never changes a Secret's type. So it accepts renewed certificates, but not those of another CA.
   const ca = await readData(join(folder, 'client'), [CERTIFICATE_FILES.ca])
-  const type = `holdfast/ca-${createHash('sha256').update(ca[CERTIFICATE_FILES.ca]!).digest('hex').slice(0, 16)}`
-  const secrets = [secretOf('ca', ca, { type })]
+  const caType = typeOf('ca', ca[CERTIFICATE_FILES.ca]!)
+  const secrets = [secretOf('ca', caType, ca)]
   for (const [secret, { kind, name }] of subjects) {
     const data = await readData(join(folder, `${kind}-${name}`), Object.values(CERTIFICATE_FILES))
-    secrets.push(secretOf(secret, data, { type }))
+    secrets.push(secretOf(secret, caType, data))
   }
 
   const created: string[] = []
   for (const { secret, file, generate } of KEYS) {
     if (await createFile(join(folder, file), generate())) created.push(join(folder, file))
-    secrets.push(secretOf(secret, await readData(folder, [file]), { immutable: true }))
+    const data = await readData(folder, [file])
+    secrets.push(secretOf(secret, typeOf('key', data[file]!), data))
   }
   return { secrets, created }
+}
+
+/**
+ * Kubernetes never changes a Secret's type. With a fingerprint in it, it accepts renewed certificates, but neither
+ * another CA nor another key. An immutable Secret would not do even for a key: after it is deleted and created again
+ * on purpose, a kubelet may still give new pods the old one.
+ */
+function typeOf(kind: 'ca' | 'key', content: string): string {
+  return `holdfast/${kind}-${createHash('sha256').update(content).digest('hex').slice(0, 16)}`
 }
 
 /** Returns the subject of each certificate, by the name of its Secret without that of the release. */

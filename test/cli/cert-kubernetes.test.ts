@@ -7,8 +7,7 @@ import { CliHarness } from './harness.js'
 
 interface Secret {
   readonly metadata: { readonly name: string; readonly namespace: string }
-  readonly type?: string
-  readonly immutable?: true
+  readonly type: string
   readonly data: Readonly<Record<string, string>>
 }
 
@@ -50,11 +49,9 @@ describe('holdfast cert kubernetes', () => {
     expect(Object.values(after).map(({ type }) => type)).toEqual(Object.values(before).map(({ type }) => type))
   })
 
-  it('makes every Secret immutable, or gives it a type that those of another folder lack', async () => {
+  it('gives every Secret another type than another folder would, so that Kubernetes refuses to replace it', async () => {
     const [own, other] = [await secretsFor(), await secretsFor(undefined, 'other')]
-    const replaceable = Object.keys(own).filter(
-      (name) => !own[name]!.immutable && own[name]!.type === other[name]!.type,
-    )
+    const replaceable = Object.keys(own).filter((name) => own[name]!.type === other[name]!.type)
     expect(replaceable).toEqual([])
   })
 

@@ -27,6 +27,8 @@ create_cgroups() {
     if [ "$controller" = cpuset ]; then
       for file in cpus mems; do cat "$group/../cpuset.$file" >"$group/cpuset.$file"; done
     fi
+    # By default, the whole cluster would get as much of a busy machine as one thread outside it.
+    if [ "$controller" = cpu ]; then echo 4096 >"$group/cpu.shares"; fi
   done
 }
 

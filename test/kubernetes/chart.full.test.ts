@@ -181,6 +181,11 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     expect(graceMsOf('Deployment', 'db-runner')).toBeGreaterThan(shutdownGracePeriod + 10_000)
   })
 
+  it("lets a node become ready, and so the next be evicted, only after CoreDNS's default cache has expired", () => {
+    const [{ readinessProbe }] = podOf(named(everything, 'StatefulSet', 'db')).containers
+    expect(readinessProbe.initialDelaySeconds).toBeGreaterThan(30)
+  })
+
   it('starts nothing but the restore while `restore` is set, and keeps the volumes that the nodes will use', () => {
     const resources = render({ ...EVERYTHING, restore: RESTORE })
     expect(new Set(resources.map(({ kind }) => kind))).toEqual(new Set(['Certificate', 'PersistentVolumeClaim', 'Job']))

@@ -92,7 +92,7 @@ async function evict({ metadata: { name } }: Pod): Promise<number> {
 
 /** Adds to each counter a few times, and returns the counts by their URL's path. */
 async function leaveCounts(): Promise<Record<string, number>> {
-  const reports = await underTraffic('nothing', async () => {}, { callers: SHOP_CALLERS })
+  const reports = await underTraffic('no disturbance', async () => {}, { callers: SHOP_CALLERS })
   return Object.fromEntries(reports.map(({ id, count }) => [`counter/${id}/count`, count!]))
 }
 
@@ -357,7 +357,8 @@ describe.skipIf(problem !== null)(title, () => {
     it('restores a backup into a new namespace, and serves from it', async () => {
       const counts = await leaveCounts()
       const nowMs = Date.now()
-      const list = `${section('Restoring').block('backup list')} --json`
+      // The AWS SDK may print warnings.
+      const list = `${section('Restoring').block('backup list')} --json 2>backup-list.log`
       const newest = async (): Promise<string> => JSON.parse(await operator.run(list)).restorable.at(-1).to
       await expect.poll(async () => Date.parse(await newest()), PATIENTLY).toBeGreaterThan(nowMs)
       const restore = section('Restoring').block('helm install', { '2027-01-31T12:00:00Z': await newest() })

@@ -58,7 +58,8 @@ export class Operator {
   edit(...changes: readonly Values[]): void {
     const file = this.path('values.yaml')
     const old = existsSync(file) ? parse(readFileSync(file, 'utf8')) : {}
-    writeFileSync(file, stringify(changes.reduce(mergeValues, old)))
+    // Helm reads YAML 1.1, in which `on` needs quotes.
+    writeFileSync(file, stringify(changes.reduce(mergeValues, old), { version: '1.1' }))
   }
 
   async upgrade(...changes: readonly Values[]): Promise<void> {
@@ -67,7 +68,9 @@ export class Operator {
   }
 
   async get<T>(what: string): Promise<T[]> {
-    return JSON.parse(await this.run(`kubectl get ${what} -o json`)).items
+    // The output would swamp the log.
+    await this.run(`kubectl get ${what} -o json >items.json`)
+    return JSON.parse(readFileSync(this.path('items.json'), 'utf8')).items
   }
 
   /** Returns the pods that keep running, unlike those of jobs. */

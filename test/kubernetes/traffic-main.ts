@@ -18,6 +18,9 @@ import type { CallerReport, Report } from './traffic.js'
 const INTERVAL_MS = 500
 /** The default of the SDK and of the browser client. */
 const TIMEOUT_MS = 10_000
+/** A caller pauses while this many of its calls are open, or its retries would keep a busy machine overloaded. */
+const OPEN_CALLS_MAX = 20
+const ENDING_MS_MAX = 120_000
 
 const [namespace, ...names] = process.argv.slice(2)
 const ca = readFileSync('certs/client/ca.crt')
@@ -107,11 +110,14 @@ function print(): void {
 
 process.stdin.resume().once('end', () => {
   isEnding = true
+  setTimeout(() => process.exit(1), ENDING_MS_MAX)
 })
 while (!isEnding) {
   for (const { caller, report } of callers) {
-    const made: Promise<void> = call(caller, report).finally(() => open.delete(made))
-    open.set(made, performance.now())
+    if (report.calls - report.answers.length - report.givenUp < OPEN_CALLS_MAX) {
+      const made: Promise<void> = call(caller, report).finally(() => open.delete(made))
+      open.set(made, performance.now())
+    }
     await sleep(INTERVAL_MS / callers.length)
   }
   print()

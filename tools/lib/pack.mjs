@@ -133,9 +133,10 @@ function writeTarball(root, spec, { files, copied, fields }, destination) {
       mkdirSync(dirname(join(folder, path)), { recursive: true })
       writeFileSync(join(folder, path), text)
     }
-    // npm leaves out symbolic links, such as that from the chart to the alerts.
-    for (const path of [...copied, 'LICENSE'])
-      cpSync(join(root, path), join(folder, path), { recursive: true, dereference: true })
+    // npm leaves out symbolic links, such as that from the chart to the alerts. Without a filter, Node 22 and 24 ignore
+    // `dereference` inside a folder.
+    const options = { recursive: true, dereference: true, filter: () => true }
+    for (const path of [...copied, 'LICENSE']) cpSync(join(root, path), join(folder, path), options)
     cpSync(join(root, 'tools', 'packages', `${spec.name}.md`), join(folder, 'README.md'))
     writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
     const [command, ...args] = [...npm(), 'pack', '--loglevel=error', '--pack-destination', destination]

@@ -37,8 +37,7 @@ spec:
   replicas: {{ .Values.nodes.replicas }}
   # Readiness requires a majority, so pods must start without waiting for each other. Updates still roll one pod at a time.
   podManagementPolicy: Parallel
-  # A ready node has caught up. This also lets DNS caches expire before a rolling update stops the next one.
-  minReadySeconds: 30
+  minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels:
@@ -86,8 +85,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A ready node has caught up. But clients may not reach it until DNS caches, which usually last 30 seconds, have
+          # dropped its old address. Only this delay also holds up the next eviction: minReadySeconds does not.
           readinessProbe:
             httpGet: { scheme: HTTPS, port: metrics, path: /readyz }
+            initialDelaySeconds: 35
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2
