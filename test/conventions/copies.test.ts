@@ -83,6 +83,7 @@ const PRIVATE_ACCESS = {
     'src/app/runtime/caller/visitor-request.ts',
     'src/app/runtime/worker/task-job.ts',
     'src/app/runtime/worker/functions/step-promise.ts',
+    'src/common/access/permissions.ts',
   ],
   'an object of another copy simply has no tag': ['src/app/model/entity/isolation/object-tags.ts'],
 }

@@ -105,7 +105,7 @@ describe('a metric', () => {
     expect([...levels].filter(([, level]) => level !== 'stable' && level !== 'diagnostic')).toEqual([])
   })
 
-  it.each(['deploy/monitoring/alerts.yaml', 'deploy/kubernetes/runner-autoscaler.yaml'])(
+  it.each(['deploy/monitoring/alerts.yaml', 'deploy/helm/holdfast/templates/runners.yaml'])(
     'is stable if %s uses it',
     (path) => {
       const series = readText(path).match(/\bholdfast_\w+/g)!

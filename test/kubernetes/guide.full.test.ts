@@ -16,7 +16,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTes
 import { root } from '../conventions/project.js'
 import { Cluster, whyNoKubernetes } from './cluster.js'
 import { section, valuesOf } from './guide.js'
-import { HOLDFAST_IMAGES, prepareImages } from './images.js'
+import { prepareImages, SERVER_IMAGES } from './images.js'
 import { Operator, PATIENTLY, type Pod } from './operator.js'
 import { type CallerReport, describeCalls, expectExactCounts, Traffic } from './traffic.js'
 
@@ -260,7 +260,7 @@ describe.skipIf(problem !== null)(title, () => {
   })
 
   describe('under traffic', () => {
-    const [OLD, NEW] = HOLDFAST_IMAGES
+    const [OLD, NEW] = SERVER_IMAGES
 
     it('upgrades the nodes, and only them', async () => {
       await operator.run(`ctr -n k8s.io images tag --force ${OLD} ${NEW}`)

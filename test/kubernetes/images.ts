@@ -8,7 +8,7 @@ import { ImageBuilder } from '../deploy/image/image.js'
 import { replaceIn } from '../deploy/lifecycle/guides.js'
 
 /** The guide upgrades to the second name. It is the same image, so that the test needs only one build. */
-export const HOLDFAST_IMAGES = ['registry.example.org/holdfast:0.7.0', 'registry.example.org/holdfast:0.7.1'] as const
+export const SERVER_IMAGES = ['registry.example.org/holdfast:0.7.0', 'registry.example.org/holdfast:0.7.1'] as const
 
 /** Fills `folder` with the project `shop` and the archives in `images`, except for those that it has already. */
 export async function prepareImages(folder: string): Promise<void> {
@@ -17,7 +17,7 @@ export async function prepareImages(folder: string): Promise<void> {
 
   const recipes: Record<string, (builder: ImageBuilder) => Promise<void>> = {
     'localhost/pause:latest': buildPause,
-    [HOLDFAST_IMAGES[0]]: (builder) => builder.build('next', join(root, 'deploy/Dockerfile'), root),
+    [SERVER_IMAGES[0]]: (builder) => builder.build('next', join(root, 'deploy/Dockerfile'), root),
     'registry.example.org/game:1': (builder) => buildOwnHosts(builder, project, join(folder, 'build/game')),
   }
   const archiveOf = (name: string) => join(folder, 'images', `${/(\w+):/.exec(name)![1]}.tar`)
