@@ -114,6 +114,7 @@ describe('a host that meets a later format', () => {
       await cluster.db.put(key, { ...record, addedTotal: 7 }, { codec: 'msgpack' })
       host!.resume()
       await errorOf(host!.entity(List, 'a').withOptions({ timeout: '2s' }).add(1))
-      expect(await cluster.db.get(key)).toMatchObject({ sequence: 2, addedTotal: 7 })
+      const claimId = expect.not.stringMatching(/^newer/)
+      expect(await cluster.db.get(key)).toMatchObject({ claimId, addedTotal: 7 })
     }))
 })
