@@ -23,9 +23,13 @@ export async function readManifests({ db, app }: AppStore, releases: readonly nu
  * another one: that of the runner which has loaded it, and which may have been downgraded since.
  */
 export async function readReleaseVersion({ db, app }: AppStore, release: number | null): Promise<string | undefined> {
-  const row = release === null ? undefined : await db.get<ReleaseRow>(deployKeys.release(app, release))
-  // A malformed row is reported by whoever needs the release itself.
-  return hasShape(row, isReleaseRow) ? row?.libraryVersion : undefined
+  return release === null ? undefined : (await readIntactRelease({ db, app }, release))?.libraryVersion
+}
+
+/** For a report, which must not fail. A malformed row counts as missing, and is reported by whoever needs the release. */
+export async function readIntactRelease({ db, app }: AppStore, release: number): Promise<ReleaseRow | undefined> {
+  const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
+  return hasShape(entry?.value, isReleaseRow) ? entry?.value : undefined
 }
 
 /**

@@ -2,12 +2,11 @@
 
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import type { Holdfast } from '../../client/types.js'
-import { deployKeys } from '../../common/base/app-keys.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
 import { describeUnfitRunner, outdatedReleaseProblem, whyCannotHost } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
-import { readManifests, readReleaseVersion, taskProviders } from './release-history.js'
+import { readIntactRelease, readManifests, readReleaseVersion, taskProviders } from './release-history.js'
 import { readRequiredTasks } from './releases.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
@@ -134,7 +133,7 @@ async function plannedState(
     const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
     const advice =
       (await adviceOnTaskProvider({ db, app }, spec, crash.release)) ??
-      adviceOnCrash(app, plan, await db.get<ReleaseRow>(deployKeys.release(app, crash.release)))
+      adviceOnCrash(app, plan, await readIntactRelease({ db, app }, crash.release))
     return [
       'crashing',
       `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
