@@ -14,6 +14,8 @@ import { writeResult } from '../output/terminal.js'
 
 const FILTERS = ['status', 'diverged', 'label', 'since', 'until', 'limit'] as const
 const WHICH_RUNS = ['status', 'diverged'] as const
+const NOTHING_TO_RETRY =
+  'No matching run has a step to retry. A diverged run needs none, but code that can replay it: see `holdfast workflow describe`.'
 /** For each command: the word for its result, and the filters of which --all needs one, because it cannot be undone. */
 const VERBS = {
   retry: { done: 'retried', needs: [] },
@@ -113,4 +115,5 @@ export async function changeAllRuns(
   }
   const count = await withAppOf(context, options, ['workflow', workflow], (app) => change(app.listRuns(filter)))
   await writeResult(context.terminal, options, { [done]: count }, `${count} ${done}`)
+  if (verb === 'retry' && count === 0 && !options.json) context.terminal.note(`${NOTHING_TO_RETRY}\n`)
 }

@@ -290,7 +290,10 @@ function showRun(
 
 function holderAdvice(limit: string, holders: readonly LimitHolder[]): string {
   if (holders.length === 0) return printable(`The run waits for the limit ${limit}. ${NO_HOLDER_ADVICE}`)
-  const names = holders.map(({ workflow, id, status = 'gone' }) => `${workflow}/${id} (${status})`)
+  const names = holders.map(({ workflow, id, status = 'gone', failure }) => {
+    const state = failure === undefined || status === 'stuck' ? status : `${status}, and ${failure}`
+    return `${workflow}/${id} (${state})`
+  })
   const isStuck = holders.some(({ status }) => status === 'stuck')
   const advice = isStuck ? ' A stuck run keeps its permit until you repair or cancel it.' : ''
   return printable(`The limit ${limit} is held by ${names.join(', ')}.${advice}`)
@@ -299,7 +302,7 @@ function holderAdvice(limit: string, holders: readonly LimitHolder[]): string {
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
 function repairAdvice({ workflow, id, round, steps, stuckOn }: RunDescription): string {
   if (steps.some(({ type, status }) => type === 'function' && status === 'stuck'))
-    return 'Fix the code or roll it back, and the run goes on. Or use retry or restart: see `holdfast workflow --help`.'
+    return 'The run goes on once you deploy or roll back to code that can continue it. Or use retry or restart: see `holdfast workflow --help`.'
   const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
     return `Repair it with ${repairs}: see \`holdfast workflow --help\`.`
@@ -363,8 +366,9 @@ function formatRun({
   values.push(...formatUnreadSignals(unreadSignals, isFinished(status)), ...formatDiscardedSignals(discardedSignals))
   const own = allSteps.find(({ type }) => type === 'function')
   // The failure is printed in full below the steps.
-  if (own?.error && own.error !== own.failure?.message && !isFinished(status))
-    values.push(`the function cannot go on: ${own.error}`)
+  const isHeldUp = own?.error && own.error !== own.failure?.message && !isFinished(status)
+  // The message ends with its advice, so it must not be truncated.
+  const obstacle = isHeldUp ? [printable(`the function cannot go on: ${own.error}`)] : []
   if (round !== undefined && steps.length < allSteps.length - 1)
     values.push('earlier steps are left out: see holdfast workflow history')
   const headings = [
@@ -377,7 +381,8 @@ function formatRun({
     'DURATION',
     'VALUE OR ERROR',
   ]
-  const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
+  const facts = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine)
+  const header = [...facts, ...obstacle].join('\n')
   const traces = [...allSteps.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
     failure
       ? `\n${failureLines(failure, `${type === 'function' ? workflow : name} threw `)

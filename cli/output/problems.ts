@@ -24,6 +24,7 @@ function commandFor({ kind, type, category }: Problem): string | null {
   if (kind === 'deadLetter') return `dead-letter list ${type}`
   if (kind === 'index') return `index list ${type}`
   if (kind === 'stuckRun') return `workflow list ${type} --status stuck`
+  if (kind === 'blockedQueue') return 'limit list'
   if (kind === 'rolledBackRun') return `workflow tasks ${type}`
   if (kind === 'schedule' || kind === 'leftoverSchedule') return 'schedule list'
   return category === 'consumer' && kind !== 'unchecked' ? 'consumer list' : null

@@ -146,3 +146,23 @@ describe('after a host has started with changed code', () => {
     await expect.poll(() => app.listRuns({ workflow: 'plan' }).counts()).toMatchObject({ running: 3, diverged: 0 })
   })
 })
+
+describe('after a rollback to code without a patch that a run has taken', () => {
+  beforeAll(async () => {
+    const run = await app.start('plan', undefined, { id: 'taxed' })
+    await vi.waitUntil(async () => (await run.describe()).steps.at(-1)!.name === 'end', WAIT)
+    await app.close()
+    app = await host('charge')
+    await vi.waitUntil(async () => (await app.getRun('plan', 'taxed').describe()).status === 'stuck', WAIT)
+  })
+
+  it('describe prints the whole advice', async () => {
+    const { out } = await holdfast('describe plan/taxed')
+    expect(out).toContain("call ctx.deprecatePatch('tax') at the top of the function\n")
+  })
+
+  it('retry --all says why it has nothing to retry', async () => {
+    const { out, err } = await holdfast('retry plan --all --status stuck')
+    expect([out, err]).toEqual(['0 retried\n', expect.stringContaining('A diverged run needs none')])
+  })
+})

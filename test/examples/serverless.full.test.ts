@@ -75,7 +75,7 @@ describe.sequential('holdfast dev with a file', () => {
     for (const name of ['nap', 'pay']) expect((await cli(`invoke ${name} --id first`)).err).toContain('STUCK')
     const { out, err } = await cli('workflow describe nap/first')
     expect(out.match(/setTimeout\(\)/g)).toHaveLength(1)
-    expect(err).toContain('Fix the code or roll it back, and the run goes on')
+    expect(err).toContain('The run goes on once you deploy or roll back')
 
     save("ctx.sleep('nap', 1)")
     await dev.until(/release 4 of maths is active/)

@@ -85,7 +85,7 @@ export function appCharts({ apps }: Figures): Chart[] {
     ),
     gauge('Open runs', 'runs of all workflows', apps ? countOpenRuns(apps) : []),
     gauge(
-      'Backlog',
+      'Queued tasks',
       'tasks waiting for a worker, by app',
       loads.map(({ app, queued }) => [app, queued]),
     ),

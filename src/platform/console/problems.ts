@@ -20,7 +20,7 @@ export interface AttentionItem {
 }
 
 /** These may pass without an operator, or do no harm yet. */
-const WARNINGS: readonly ProblemKind[] = ['consumerLag', 'overloaded', 'size', 'nan', 'unchecked']
+const WARNINGS: readonly ProblemKind[] = ['blockedQueue', 'consumerLag', 'overloaded', 'size', 'nan', 'unchecked']
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
@@ -39,6 +39,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   index: 'Show the entity',
   rolledBackRun: 'Show runs',
   stuckRun: 'Inspect and retry',
+  blockedQueue: 'Inspect and retry',
   consumerLag: 'Show the consumer',
   failedCommit: 'Retry or skip',
   missedCommit: 'Acknowledge',
@@ -239,6 +240,8 @@ function repairUrl({ kind, app, type, id }: Problem): string {
       return urlOf(PATHS.runs, { app, type })
     case 'stuckRun':
       return urlOf(PATHS.runs, { app, type, status: 'stuck' })
+    case 'blockedQueue':
+      return urlOf(PATHS.run, { app, type, id })
     case 'consumerLag':
     case 'failedCommit':
     case 'missedCommit':

@@ -1,6 +1,7 @@
 /** The state and the problems of an app, whether it is deployed or has self-managed hosts. */
 
 import { type FailingOperation, keys, type Overload, type RowKey } from '../../app/model/entity/rows.js'
+import { readBlockedQueues } from '../../app/runtime/diagnostics/blocked-queues.js'
 import { describeFailing, failingOperationsOf } from '../../app/runtime/diagnostics/failing-operations.js'
 import {
   orUnchecked,
@@ -8,8 +9,14 @@ import {
   type ProblemQuery,
   readTypeProblems,
 } from '../../app/runtime/diagnostics/problems.js'
+import { readFormat } from '../../app/runtime/routing/app-format.js'
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
-import { readEntityTypes, readHosts, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
+import {
+  type RegisteredType,
+  readEntityTypes,
+  readHosts,
+  type StoredEntityType,
+} from '../../app/runtime/storage/inspect/lists.js'
 import { connectionOf } from '../../client/connections.js'
 import { encodeKey } from '../../client/data/keys.js'
 import type { Holdfast } from '../../client/types.js'
@@ -29,6 +36,9 @@ export interface AppHealth {
   readonly state: AppStatus['state'] | 'active' | 'no host' | 'unknown'
   /** The number of running hosts. */
   readonly hosts: number | undefined
+  /** The versions of Holdfast that those hosts run. */
+  readonly versions: readonly string[]
+  readonly format: number | undefined
   /** Null if the app is not deployed, or if that could not be read. */
   readonly deployment: AppStatus | null
   readonly pause: Pause | null
@@ -65,9 +75,18 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const [facts] = await orUnchecked(query, async () => [await readFacts(query, app)])
   if ('kind' in facts!) {
     const problems = [{ app, ...facts }]
-    return { app, state: 'unknown', hosts: undefined, deployment: null, pause: null, problems }
+    return {
+      app,
+      state: 'unknown',
+      hosts: undefined,
+      versions: [],
+      format: undefined,
+      deployment: null,
+      pause: null,
+      problems,
+    }
   }
-  const { deployment, isDeployed, pause, hosts, types, failing } = facts!
+  const { deployment, isDeployed, pause, hosts, format, types, failing } = facts!
   const hosted = new Set(hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type)))
   // Runners start the hosts of a deployed app, and its state says so if they cannot.
   const needsHosts = !isDeployed && pause === null
@@ -80,18 +99,21 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
     ...failingProblems(app, failing),
     ...overloadProblems(app, hosts),
     ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
+    ...(await (types.some(({ category }) => category === 'limiter') ? queueProblems(query, app, workflows) : [])),
     ...(await Promise.all(ofTypes)).flat(),
   ]
   const selfManaged = hosts.length > 0 ? 'active' : 'no host'
   const state = pause ? 'paused' : (deployment?.state ?? (isDeployed ? 'unknown' : selfManaged))
-  return { app, state, hosts: (deployment?.hosts ?? hosts).length, deployment, pause, problems }
+  const versions = [...new Set(hosts.map(({ libraryVersion }) => libraryVersion))]
+  return { app, state, hosts: (deployment?.hosts ?? hosts).length, versions, format, deployment, pause, problems }
 }
 
 async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
-  const [hasSpec, deployedRow, { pause }, allHosts, allTypes] = await Promise.all([
+  const [hasSpec, deployedRow, { pause }, format, allHosts, allTypes] = await Promise.all([
     mayRead(deployKeys.spec(app)).then((may) => may && hasDeployment({ db, app })),
     db.getEntry(deployKeys.deployed(app)),
     readHome(db, app),
+    readFormat(db, app),
     readHosts(db, [app], nowMs),
     readEntityTypes(db, [app]),
   ])
@@ -106,6 +128,7 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
     deployment: hasSpec ? await readAppStatus(db, app, nowMs) : null,
     pause,
     hosts,
+    format: format.number,
     types,
     failing: failingOperationsOf(hosts).filter(isVisible),
   }
@@ -125,6 +148,16 @@ async function rolledBackProblems(
       cause: describeWaitingRuns(runs),
     })),
   )
+  return findings.map((finding) => ({ app, ...finding }))
+}
+
+async function queueProblems(
+  query: HealthQuery,
+  app: string,
+  workflows: readonly RegisteredType[],
+): Promise<Problem[]> {
+  if (workflows.length === 0) return []
+  const findings = await orUnchecked(query, () => readBlockedQueues(query.db, app, workflows))
   return findings.map((finding) => ({ app, ...finding }))
 }
 

@@ -372,7 +372,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       if (SCREENSHOTS) await page.waitForTimeout(2_000)
     }
     await live('#charts').toMatch(
-      /Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
+      /Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Queued tasks.*shop:?\s*4.*lag.*shop:?\s*\d/s,
     )
     expect(await page.locator('canvas').count()).toBe(5)
     await live('#content > :first-child').toMatch(/^Apps.*shop\s+\w[\w ]*\s+[\d.]+\/(s|min)/s)

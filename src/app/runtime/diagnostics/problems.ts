@@ -9,13 +9,13 @@
  * - `size`: an entity still works, but has passed half of a limit on its state or its index entries.
  * - `suspended`: an entity was stopped because its code did not return.
  * - `outbox`: an entity's messages cannot be delivered.
+ * - `blockedQueue`: many runs or steps wait for a limit whose holders are stuck or retrying.
  * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
  */
 import type { Holdfast } from '../../../client/types.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityCategory } from '../../model/entity/definition.js'
 import {
-  type EntityTypeRow,
   type FailureKind,
   isWarning,
   keys,
@@ -35,9 +35,9 @@ import { readDeadLetters } from '../storage/inspect/dead-letters.js'
 import { describeEntityFailure, listFailures } from '../storage/inspect/failures.js'
 import {
   COUNTED_ROWS_MAX,
+  type RegisteredType,
   readIndexKeys,
   readShardRecords,
-  type StoredEntityType,
   shardsOf,
 } from '../storage/inspect/lists.js'
 import { readStuckReason, searchRuns } from '../storage/inspect/runs.js'
@@ -60,6 +60,7 @@ const NAMES = {
   index: ['blocked index', 'blocked indexes'],
   stuckRun: ['stuck run', 'stuck runs'],
   rolledBackRun: ['run that needs rolled-back code', 'runs that need rolled-back code'],
+  blockedQueue: ['waiter behind a failing run', 'waiters behind failing runs'],
   consumerLag: ['commit of lag', 'commits of lag'],
   failedCommit: ['commit that cannot be consumed', 'commits that cannot be consumed'],
   missedCommit: ['missed commit', 'missed commits'],
@@ -93,7 +94,6 @@ export interface ProblemQuery {
   readonly signal?: AbortSignal | undefined
 }
 
-type RegisteredType = StoredEntityType & EntityTypeRow
 type Finding = Omit<Problem, 'app' | 'type' | 'category'>
 type Records = readonly (ShardRecord | undefined)[]
 type Check = (query: ProblemQuery, type: RegisteredType, records: Records) => Promise<Finding[]>

@@ -75,7 +75,8 @@ export async function joinFormat(db: Holdfast, app: string, incarnation: AppInca
   }
 }
 
-async function readFormat(db: Holdfast, app: string): Promise<StoredFormat> {
+/** Returns `NO_FORMAT` until the app's first host has started. */
+export async function readFormat(db: Holdfast, app: string): Promise<StoredFormat> {
   const entry = await readChecked<number>(db, keys.format(app), isCount)
   return entry === undefined ? NO_FORMAT : { number: entry.value, version: entry.version }
 }

@@ -33,6 +33,7 @@ import {
 } from '../layout.js'
 import { appProblemBadges, problemList } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { upgradeNote } from '../upgrades.js'
 import { hostsTable } from './cluster.js'
 import { errorsSection, readVisibleGroups } from './error-groups.js'
 import { operationsSection } from './operations.js'
@@ -121,6 +122,7 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
     body: [
       note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
       others.length > 0 && section('Needs attention', problemList(others)),
+      upgradeNote([], [health]),
       activity && trafficOverview(app, activity),
       activity && operationsSection(request, app, activity, errors ?? []),
       queues,
@@ -189,18 +191,19 @@ function reasonOf({ state, deployment, problems }: AppHealth): Content {
 
 function plannedHostsTable({ hosts }: AppStatus): Html {
   const total = (byTask: Readonly<Record<string, number>>) => count(Object.values(byTask).reduce((a, b) => a + b, 0))
-  const rows = hosts.map(({ id, phase, release, tasks, runner, createdAt, load }) => [
+  const rows = hosts.map(({ id, phase, release, tasks, runner, libraryVersion, createdAt, load }) => [
     `host-${id}`,
     badge(phase),
     [release, tasks && dim(` only for ${tasks.join(', ')}`)],
     runner,
+    libraryVersion,
     duration(Date.now() - createdAt),
     load && `${Math.round(100 * load.utilization)}%`,
     load && total(load.running),
     load && total(load.queued),
   ])
   return table(
-    ['Host', 'State', 'Release', 'Runner', 'Age', 'Busy', 'Tasks running', 'Tasks queued'],
+    ['Host', 'State', 'Release', 'Runner', 'Holdfast', 'Age', 'Busy', 'Tasks running', 'Tasks queued'],
     rows,
     'No host is running.',
   )
@@ -210,7 +213,7 @@ function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['fail
   const shown = releases
     .toSorted((a, b) => b.release - a.release)
     .filter(({ status }, at) => at < PAGE_ROWS || status === 'active')
-  const rows = shown.map(({ release, status, providedTasks, createdAt, author, bytes, sha256 }) => [
+  const rows = shown.map(({ release, status, providedTasks, createdAt, author, libraryVersion, bytes, sha256 }) => [
     release,
     [
       release === failed?.release ? badge(failed.rolledBackTo === null ? 'crashing' : 'rolled back') : badge(status),
@@ -218,23 +221,24 @@ function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['fail
     ],
     time(createdAt),
     author,
+    libraryVersion,
     size(bytes),
     html`<code>${sha256.slice(0, 12)}</code>`,
   ])
-  return table(['Release', 'Status', 'Deployed', 'By', 'Size', 'SHA-256'], rows)
+  return table(['Release', 'Status', 'Deployed', 'By', 'Holdfast', 'Size', 'SHA-256'], rows)
 }
 
 function runnersTable(registrations: readonly RunnerInfo[]): Html {
   const runners = new Map(registrations.map((each) => [each.name, each]))
-  const rows = [...runners.values()].map(({ name, isDraining, processes, memoryMb }) => {
+  const rows = [...runners.values()].map(({ name, isDraining, libraryVersion, processes, memoryMb }) => {
     const apps = registrations.filter((each) => each.name === name).flatMap((each) => each.apps ?? 'all')
     const hosts = processes.filter(isRunning)
     const usedMb = reservedMb(hosts)
     const memory = html`<progress max="${memoryMb}" value="${usedMb}"></progress> ${count(usedMb)} of ${count(memoryMb)} MiB`
-    return [name, badge(isDraining ? 'draining' : 'up'), apps.join(', '), hosts.length, memory]
+    return [name, badge(isDraining ? 'draining' : 'up'), libraryVersion, apps.join(', '), hosts.length, memory]
   })
   return table(
-    ['Runner', 'State', 'Apps', 'Hosts', 'Reserved memory'],
+    ['Runner', 'State', 'Holdfast', 'Apps', 'Hosts', 'Reserved memory'],
     rows,
     'No runner is up. Start one with "holdfast runner".',
   )

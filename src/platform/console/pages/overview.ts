@@ -17,6 +17,7 @@ import type { Content } from '../html.js'
 import { count, note, PATHS, type Page, section, tiles, urlOf, withCode } from '../layout.js'
 import { type AttentionItem, attentionItem, attentionList, clusterItems, drainItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
+import { upgradeNote } from '../upgrades.js'
 import { appsSummary } from './apps.js'
 import { nodesTable } from './cluster.js'
 
@@ -46,6 +47,7 @@ export async function overviewPage(request: ConsoleRequest): Promise<Page> {
   const body = [
     ofApps?.summary,
     items.length === 0 ? note('good', allClear) : section('Needs attention', attentionList(items)),
+    upgradeNote(status?.nodes.map(({ softwareVersion }) => softwareVersion) ?? [], ofApps?.healths ?? []),
     hasNoApps && ofApps !== null && note('busy', withCode(NO_APPS)),
     summaryTiles(status, figures),
     charts(status?.cluster ?? '', [...history, figures], chartsOf),
@@ -74,7 +76,7 @@ async function readCluster({ db }: ConsoleRequest) {
 }
 
 /** Returns null if the user may inspect no app. */
-async function readApps(request: ConsoleRequest): Promise<{ summary: Content; items: AttentionItem[] } | null> {
+async function readApps(request: ConsoleRequest) {
   if (!(await request.mayRead(keys.apps('')).catch(() => true))) return null
   const apps = await orUnchecked(request.query, () => request.readableApps())
   const healths = await Promise.all(apps.filter((app) => typeof app === 'string').map((app) => request.health(app)))
@@ -82,7 +84,8 @@ async function readApps(request: ConsoleRequest): Promise<{ summary: Content; it
   const problems = [...unchecked, ...healths.flatMap((health) => health.problems)]
   // An app that cannot run is often the cause of the other problems.
   problems.sort((a, b) => Number(b.kind === 'deployment') - Number(a.kind === 'deployment'))
-  return { summary: healths.length > 0 && (await appsSummary(request, healths)), items: problems.map(attentionItem) }
+  const summary = healths.length > 0 && (await appsSummary(request, healths))
+  return { healths, summary, items: problems.map(attentionItem) }
 }
 
 function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {

@@ -69,6 +69,8 @@ function waitOf(description: RunDescription, step: StepDescription): Html | null
   if (status === 'retrying' && dueAt !== undefined)
     return html`<b>${name}</b> has failed, and is retried at ${time(dueAt)}.`
   if (status === 'running' && children) return html`Waiting for child runs of <b>${children.workflow}</b>.`
+  if (status === 'running' && type === 'step' && isFunctionStuck(description))
+    return html`<b>${name}</b> was interrupted, and runs again once the function goes on.`
   if (status === 'running') return html`<b>${name}</b> is running.`
   if (status !== 'pending') return null
   const until = dueAt !== undefined && [' until ', time(dueAt)]
@@ -78,6 +80,11 @@ function waitOf(description: RunDescription, step: StepDescription): Html | null
   return type === 'signal'
     ? html`Waiting for the signal <b>${signalNameOf(description, step)}</b>${question}${until}.`
     : null
+}
+
+/** An inline step executes inside its function, unlike a task. */
+function isFunctionStuck({ steps }: RunDescription): boolean {
+  return steps.some(({ type, status }) => type === 'function' && status === 'stuck')
 }
 
 /** Renders the form that sends a signal whose name is typed in. */

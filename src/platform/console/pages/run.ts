@@ -259,10 +259,10 @@ function notesOf({ key, description, missingHost, holders }: ShownRun): Content 
 }
 
 function limitNote(app: string, limit: string, holders: readonly LimitHolder[]): Content {
-  const held = holders.map(({ workflow, id, status = 'gone' }) => [
+  const held = holders.map(({ workflow, id, status = 'gone', failure }) => [
     ' It is held by ',
     link(PATHS.run, { app, type: workflow, id }, `${workflow}/${id}`),
-    `, which is ${status}.`,
+    `, which is ${status}${failure === undefined || status === 'stuck' ? '' : `, and ${failure}`}.`,
   ])
   const cause = holders.length === 0 ? ` ${NO_HOLDER_ADVICE}` : held
   return note('warn', [`The run has not begun, because it is waiting for the limit ${limit}.`, cause])

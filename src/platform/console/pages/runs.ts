@@ -100,7 +100,8 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
 
 function codeNotes({ diverged, unchecked }: RunCounts, params: Params): Content {
   const list = link(PATHS.runs, { ...params, diverged: 'yes' }, `Diverged runs: ${count(diverged)}.`)
-  const advice = 'The current code cannot replay them. They go on by themselves after a rollback or a fix.'
+  const advice =
+    'The current code cannot replay them. They need no retry, and go on by themselves once you deploy code that can.'
   return [
     diverged > 0 && note('bad', html`${list} ${advice}`),
     unchecked > 0 && note('busy', `Open runs that have yet to be replayed with the current code: ${count(unchecked)}.`),

@@ -278,7 +278,9 @@ describe('a stuck run', () => {
       expect([t.orderOf(), t.orderOf('other')]).toEqual([[0, 1, 2], [0]])
       const { waitingFor } = await t.runOf(9).describe()
       const holders = await readLimitHolders(t.cluster.db, 'test', waitingFor!)
-      expect(holders).toEqual([{ workflow: 'deliver', id: 'k2', status: 'stuck' }])
+      expect(holders).toEqual([
+        { workflow: 'deliver', id: 'k2', status: 'stuck', failure: expect.stringContaining('refused') },
+      ])
       await repair(t)
       await t.expectOrder(range(0, 10))
     })

@@ -10,7 +10,7 @@
  * with compensations.
  */
 
-import type { StuckCause } from '../api/types.js'
+import type { RunDescription, StuckCause } from '../api/types.js'
 import type { StuckReport } from '../state/child-protocol.js'
 import { allSteps, asKind, isStopping, type RunState, stopOf } from '../state/run.js'
 import { childrenOf, isInDoubt, isOverdue, isRefused, isSafeToRetry, isSettled } from '../state/status.js'
@@ -110,6 +110,18 @@ export function descendantCauseOf(run: RunState, step: StepState): StuckCause | 
 
 export function describeCause({ workflow, id, step, error }: StuckCause): string {
   return `the run ${workflow}/${id} is stuck${step === undefined ? '' : ` at ${step}: ${error}`}`
+}
+
+/** Says which failure keeps an open run from going on, if one does. */
+export function describeCurrentFailure({ stuckOn, steps }: RunDescription): string | undefined {
+  if (stuckOn !== undefined)
+    return `it is stuck on ${stuckOn.step ?? 'a step'} of ${stuckOn.workflow}/${stuckOn.id}: ${stuckOn.error}`
+  const failing = steps.find(
+    ({ status, error }) => error !== undefined && (status === 'retrying' || status === 'running'),
+  )
+  if (failing === undefined) return undefined
+  const subject = failing.type === 'function' ? 'its function' : `the step ${failing.name}`
+  return `the last attempt of ${subject} failed: ${failing.error}`
 }
 
 /** Returns what would let a step go on, or null if it needs no help. */

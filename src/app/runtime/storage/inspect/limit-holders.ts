@@ -5,9 +5,11 @@ import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import type { RunStatus } from '../../../model/workflow/api/types.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
+import { describeCurrentFailure } from '../../../model/workflow/steps/stuck.js'
+import { describeRun } from '../../../model/workflow/views/run-views.js'
 import { readRunIfPresent } from '../values/liveness.js'
 import { readLimiter } from './limits.js'
-import { readEntityTypes } from './lists.js'
+import { type RegisteredType, readEntityTypes } from './lists.js'
 
 const HOLDERS_READ_MAX = 3
 
@@ -16,6 +18,8 @@ export interface LimitHolder {
   readonly workflow: string
   readonly id: string
   readonly status: RunStatus | undefined
+  /** The failure that keeps the run from going on, if one does. */
+  readonly failure: string | undefined
 }
 
 /** Explains a wait for a limit that has no holder. */
@@ -26,12 +30,26 @@ export const NO_HOLDER_ADVICE =
 export async function readLimitHolders(db: Holdfast, app: string, limit: string): Promise<LimitHolder[]> {
   const shard = { app, type: LIMITER.type, number: shardNumber(limit, LIMITER.shards) }
   const [limiter, types] = await Promise.all([readLimiter(db, { shard, id: limit }), readEntityTypes(db, [app])])
-  const entityTypes = new Map(types.map((row) => [row.type, row]))
-  const permits = [...(limiter.state as LimiterState).holders.keys()].slice(0, HOLDERS_READ_MAX)
+  return readHoldersOf({ db, app }, limiter.state as LimiterState, types)
+}
+
+/** Returns the first few holders of a limiter. It reads only the runs of `workflows`. */
+export function readHoldersOf(
+  { db, app }: { db: Holdfast; app: string },
+  { holders }: LimiterState,
+  workflows: readonly RegisteredType[],
+): Promise<LimitHolder[]> {
+  const entityTypes = new Map(workflows.map((row) => [row.type, row]))
+  const permits = [...holders.keys()].slice(0, HOLDERS_READ_MAX)
   return Promise.all(
     permits.map(parsePermitName).map(async ({ workflow, id }) => {
       const run = await readRunIfPresent({ db, app, entityTypes }, workflow, id).catch(skipOtherFormat)
-      return { workflow, id, status: run?.status }
+      return {
+        workflow,
+        id,
+        status: run?.status,
+        failure: run && describeCurrentFailure(describeRun(workflow, id, run)),
+      }
     }),
   )
 }

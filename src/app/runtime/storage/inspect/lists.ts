@@ -37,11 +37,11 @@ export interface StoredEntityType {
   readonly shards: number
 }
 
+/** A type with all that its hosts have registered. */
+export type RegisteredType = StoredEntityType & EntityTypeRow
+
 /** Lists the registered entity types, workflows and consumers of the given apps. */
-export async function readEntityTypes(
-  db: Holdfast,
-  apps: readonly string[],
-): Promise<(StoredEntityType & EntityTypeRow)[]> {
+export async function readEntityTypes(db: Holdfast, apps: readonly string[]): Promise<RegisteredType[]> {
   const ofApp = async (app: string) =>
     [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ ...row, app, type }))
   return (await Promise.all(apps.map(ofApp))).flat()
