@@ -20,11 +20,20 @@ export interface AttentionItem {
 }
 
 /** These may pass without an operator, or do no harm yet. */
-const WARNINGS: readonly ProblemKind[] = ['blockedQueue', 'consumerLag', 'overloaded', 'size', 'nan', 'unchecked']
+const WARNINGS: readonly ProblemKind[] = [
+  'lostRunner',
+  'blockedQueue',
+  'consumerLag',
+  'overloaded',
+  'size',
+  'nan',
+  'unchecked',
+]
 
 const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
   failing: 'Show operations',
+  lostRunner: 'Show runners',
   noHost: 'Show hosts',
   overloaded: 'Show hosts',
   timer: 'Inspect and retry',
@@ -220,6 +229,8 @@ function repairUrl({ kind, app, type, id }: Problem): string {
     case 'deployment':
     case 'unchecked':
       return urlOf(PATHS.app, { app })
+    case 'lostRunner':
+      return '/apps'
     case 'noHost':
     case 'overloaded':
       return '/hosts'

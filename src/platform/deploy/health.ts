@@ -96,6 +96,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const problems = [
     ...deploymentProblems(app, deployment, pause),
     ...unfitRunnerProblems(app, deployment),
+    ...lostRunnerProblems(app, deployment),
     ...failingProblems(app, failing),
     ...overloadProblems(app, hosts),
     ...(await (deployment === null ? [] : rolledBackProblems(query, app, workflows))),
@@ -193,6 +194,13 @@ function unfitRunnerProblems(app: string, deployment: AppStatus | null): Problem
     title: 'runner cannot host',
     cause: message,
   }))
+}
+
+function lostRunnerProblems(app: string, deployment: AppStatus | null): Problem[] {
+  if (!deployment?.lostRunner || deployment.state === 'no runner') return []
+  const { name, at } = deployment.lostRunner
+  const loss = `the runner ${name} stopped answering at ${new Date(at).toISOString()}, and the others have taken over`
+  return [{ app, kind: 'lostRunner', count: 1, cause: `${loss}; start it again, or start another one` }]
 }
 
 function deploymentProblems(app: string, deployment: AppStatus | null, pause: Pause | null): Problem[] {

@@ -16,6 +16,9 @@ import type { AppStatus, AppStore } from './types.js'
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
 const RUNNER_LISTED_MS = 10_000
 const CRASH_SHOWN_MS = 60_000
+const LOSS_SHOWN_MS = 24 * 3_600_000
+/** A runner that its supervisor restarts can join before the old registration has expired. */
+const EARLY_RETURN_MS = 15_000
 
 export type RunnerInfo = RunnerRow & RunnerHeartbeat & { readonly name: string }
 
@@ -79,8 +82,16 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     wakeAt,
     hosts,
     unfitRunners,
+    lostRunner: unreplacedLoss(plan, runners, nowMs),
     failedRelease: failedRelease(app, spec, plan, ofHosts[0]),
   }
+}
+
+/** Runners get a new name at each start, so any that has joined since counts as the replacement. */
+function unreplacedLoss({ lostRunner }: Plan, runners: readonly RunnerInfo[], nowMs: number): AppStatus['lostRunner'] {
+  if (lostRunner === undefined || nowMs - lostRunner.at > LOSS_SHOWN_MS) return null
+  const isReplaced = runners.some(({ joinedAt = 0 }) => joinedAt > lostRunner.at - EARLY_RETURN_MS)
+  return isReplaced ? null : lostRunner
 }
 
 function failedRelease(app: string, spec: AppSpec, plan: Plan, state: AppStatus['state']): AppStatus['failedRelease'] {

@@ -3,7 +3,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { Manifest } from './manifest.js'
 import type { NativePackage } from './platform.js'
-import type { PlannedHost, ReleaseRow } from './rows.js'
+import type { Plan, PlannedHost, ReleaseRow } from './rows.js'
 
 /** The app that a deploy operation acts on, and the ports that it uses. */
 export interface DeployContext {
@@ -118,6 +118,8 @@ export interface AppStatus {
   readonly wakeAt: number | null
   /** For each runner that can start no host of the app, why not, and what to do. */
   readonly unfitRunners: readonly { readonly name: string; readonly message: string }[]
+  /** A runner that has vanished with a host of the app, for a day or until another runner joins. */
+  readonly lostRunner: Plan['lostRunner'] | null
   /** The release that was rolled back automatically, until the next deploy, or a new one that is crashing and was not. */
   readonly failedRelease: {
     readonly release: number

@@ -84,7 +84,9 @@ export function observeHosts(
     )
   const lostAt = lost.length > 0 ? nowMs : plan.lostAt
   const lostHosts = [...plan.lostHosts, ...lost].slice(-LOST_HOSTS_MAX)
-  return { ...plan, generation, hosts, crashes, lostAt, lostHosts }
+  const undrained = plan.hosts.find((host) => isActive(host) && lost.includes(host.id))
+  const loss = undrained && { lostRunner: { name: undrained.runner, at: nowMs } }
+  return { ...plan, generation, hosts, crashes, lostAt, lostHosts, ...loss }
 }
 
 type Crash = Plan['crashes'][number]

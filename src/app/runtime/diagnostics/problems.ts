@@ -48,6 +48,7 @@ const CONCURRENT_SHARDS = 32
 /** The name of each kind of problem that is counted, in the singular and the plural. */
 const NAMES = {
   failing: ['failing operation', 'failing operations'],
+  lostRunner: ['lost runner', 'lost runners'],
   timer: ['entity with a failing timer', 'entities with failing timers'],
   tick: ['entity with a failing tick', 'entities with failing ticks'],
   presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
