@@ -4,13 +4,11 @@ import { HoldfastError } from '../src/common/base/errors.js'
 import { type ClusterOptions, credentialsOf, endpointsOf } from './input/arguments.js'
 import type { Terminal } from './output/terminal.js'
 
-/** By this time, a first attempt to connect has either succeeded or failed. */
-const SLOW_CONNECT_MS = 3_000
-
 /** Everything that a command uses from the outside world. Tests pass fakes. */
 export interface Context {
   readonly terminal: Terminal
-  readonly connect: (options: ConnectOptions) => Promise<Holdfast>
+  /** Calls `onWaiting` if its first attempt does not succeed. */
+  readonly connect: (options: ConnectOptions, onWaiting?: () => void) => Promise<Holdfast>
   readonly initCluster: (addresses: readonly string[], options: InitOptions) => Promise<InitResult>
   /** Set by a command that does not throw but must exit with a non-zero code, as when a key is not found. */
   exitCode: number
@@ -28,8 +26,8 @@ export async function withCluster<T>(
   const credentials = credentialsOf(options, terminal.env)
   const waiting = `waiting up to ${formatDuration(timeout)} for a node of an initialized cluster at ${endpoints.join(', ')}\n`
   // With --json, standard error has only the error, which scripts parse.
-  const timer = options.json ? undefined : setTimeout(() => terminal.note(waiting), SLOW_CONNECT_MS)
-  const db = await context.connect({ endpoints, timeout, ...credentials }).finally(() => clearTimeout(timer))
+  const onWaiting = options.json ? undefined : () => terminal.note(waiting)
+  const db = await context.connect({ endpoints, timeout, ...credentials }, onWaiting)
   try {
     return await action(db)
   } finally {
