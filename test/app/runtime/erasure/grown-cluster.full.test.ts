@@ -11,6 +11,8 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../../../cli/admin/cert-folder.js'
 import { type App, createApp } from '../../../../src/app/index.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
+import { readErrorGroups } from '../../../../src/app/runtime/storage/error-groups.js'
 import { initCluster } from '../../../../src/client/index.js'
 import { limits } from '../../../../src/common/base/limits.js'
 import { startConsole } from '../../../../src/platform/console/console.js'
@@ -138,7 +140,7 @@ async function searchFiles(pattern: RegExp): Promise<Record<string, Kind[]>> {
   return found
 }
 
-/** Follows the console's links, and returns its pages without the log lines of the app. */
+/** Follows the console's links, and returns its pages without the log lines and error groups of the app. */
 async function consolePages(): Promise<string[]> {
   const server = await startConsole({ db: fixture.root, open: (name, db) => createApp(db, { name }) }, '127.0.0.1:0')
   fixture.onCleanup(async () => server.close())
@@ -146,7 +148,9 @@ async function consolePages(): Promise<string[]> {
   const pages: string[] = []
   for (const path of paths) {
     const page = await (await fetch(new URL(path, server.url))).text()
-    pages.push(page.replace(/<div class="logs">.*?<\/table>/s, ''))
+    pages.push(
+      page.replace(/<div class="logs">.*?<\/table>/s, '').replace(/<section id="section-errors">.*?<\/section>/s, ''),
+    )
     for (const [, link] of page.matchAll(/href="(\/[^"?#]*)/g)) paths.add(link!)
   }
   expect(pages.length).toBeGreaterThan(20)
@@ -197,6 +201,7 @@ describe('right after an erasure', () => {
     ['the metrics', [], metrics],
     ['the pages of the console', [], consolePages],
     ['the stored logs of the app', ['id', 'error'], () => cli('logs app')],
+    ['the error groups of the app', ['id', 'error'], () => readErrorGroups(fixture.root, 'app')],
     ["the app's lines in the runner's output", ['id', 'error'], () => runnerLinesWith((message) => message === 'app')],
     ['the logs of a self-managed host', ['id', 'error'], () => fixture.hostLines.records],
     [
@@ -225,9 +230,9 @@ describe('right after an erasure', () => {
     expect(kindsIn(await cli(line))).toEqual([])
   })
 
-  it.each(ALL_KINDS)('no row but those of the logs holds the marked %s', async (kind) => {
+  it.each(ALL_KINDS)('no row but those of the logs and error groups holds the marked %s', async (kind) => {
     const rows = await rowsWith(fixture.root, MARKERS[kind])
-    expect(rows.filter((name) => !name.startsWith('$logs/'))).toEqual([])
+    expect(rows.filter((name) => !/^(\$logs|\w+\/\/errors)\//.test(name))).toEqual([])
   })
 
   it("the runner's folder holds nothing of it", async () => {
@@ -238,6 +243,8 @@ describe('right after an erasure', () => {
 describe('once the logs have expired, and the nodes have compacted and replaced their WAL', () => {
   beforeAll(async () => {
     await trimLogs(fixture.root, 'app', Date.now() + LOG_RETENTION.ageMs)
+    // Error groups have a TTL, which follows the clocks of the nodes.
+    for (const app of ['app', 'traced']) await fixture.root.deleteRange({ prefix: keys.errorGroups(app) })
     await vi.waitFor(async () => {
       await compactAll()
       expect(await searchFiles(/^data-.*\.ldb$/)).toEqual({})

@@ -168,19 +168,20 @@ describe('entities', () => {
     const Mailing = entity('mailing', STATELESS, {
       commands: {
         send(ctx) {
-          for (const n of upTo(150)) ctx.send(mail, `m${n}`).start()
+          for (const n of upTo(400)) ctx.send(mail, `m${n}`).start()
         },
       },
     })
     const body = async ({ app, cluster, hosts }: Scenario) => {
-      spend = (ms) => (hosts[0] as SimHost).process.spend(ms)
       await app.entity(Mailing, 'news').send()
+      spend = (ms) => (hosts[0] as SimHost).process.spend(ms)
       await cluster.clock.sleep('500ms')
       const startMs = cluster.clock.nowMs()
       expect(await app.invoke(checkout)).toBe('paid')
-      expect(cluster.clock.nowMs() - startMs).toBeLessThan(2_000)
-      await cluster.clock.sleep('20s')
-      expect((await app.getRun(mail, 'm149').describe()).status).toBe('running')
+      // The mailing takes all of the host's time for 20 s. Depending on the seed, the checkout takes about 3 s.
+      expect(cluster.clock.nowMs() - startMs).toBeLessThan(5_000)
+      await cluster.clock.sleep('50s')
+      expect((await app.getRun(mail, 'm399').describe()).status).toBe('running')
     }
     return withHost([Mailing, mail, checkout], body, { ...PRODUCTION, limits: { ...limits, outboxWindowMax: 4 } })
   })
