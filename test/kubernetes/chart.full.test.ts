@@ -10,6 +10,7 @@ import { kubernetesSecrets } from '../../cli/admin/kubernetes-secrets.js'
 import { runnerCommand } from '../../cli/commands/runner.js'
 import type { Context } from '../../cli/context.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
+import { VERBS } from '../../src/common/access/permissions.js'
 import { parseCertificate } from '../../src/common/security/ca.js'
 import { root } from '../conventions/project.js'
 import { readDeployFile } from '../deploy/manifests.js'
@@ -122,6 +123,8 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     ['an app twice', { apps: [{ name: 'shop' }, { name: 'shop' }] }, /shop twice/],
     ['an app that would be root', { apps: [{ name: 'root' }] }, /an app is named root/],
     ['a flag as a permission', { apps: [{ name: 'shop', permissions: ['--help'] }] }, /permissions\/0/],
+    ['a misspelled permission', { apps: [{ name: 'shop', permissions: ['reed:cart/*'] }] }, /permissions\/0/],
+    ['a permission without its keys', { apps: [{ name: 'shop', permissions: ['read'] }] }, /permissions\/0/],
     ['an Ingress without a host', { apps: [{ name: 'shop', expose: 'Ingress' }] }, /no host/],
     ['a certificate without an Ingress', { apps: [{ name: 'shop', tlsSecret: 'a' }] }, /but no Ingress/],
     ['an Ingress without proxies', { apps: [{ name: 'shop', ...INGRESS }] }, /trustedProxies is empty/],
@@ -161,6 +164,11 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     const before = new Set(everything.map((each) => JSON.stringify(podOf(each))))
     const replaced = render(mergeValues(EVERYTHING, change)).filter((each) => !before.has(JSON.stringify(podOf(each))))
     expect(replaced.map(({ metadata }) => metadata.labels['app.kubernetes.io/component']).sort()).toEqual(components)
+  })
+
+  it.each(VERBS)('accepts a permission to %s', (verb) => {
+    const statusOf = (text: string) => helmTemplate({ apps: [{ name: 'shop', permissions: [text] }] }).status
+    expect([statusOf(verb), statusOf(`${verb}:shop`)]).toContain(0)
   })
 
   it('passes permissions on literally, whatever Kubernetes and the shell would make of them', () => {
