@@ -299,7 +299,8 @@ export async function startApp(
     logger: throttledLogger,
   })
   const probes = new HostProbes({ app: options.name, graceMs: workerTimeouts(options).graceMs })
-  const metricsDeps = { ...security, logger, whyNotLive: probes.whyNotLive, whyNotReady: probes.whyNotReady }
+  const { whyNotLive, whyNotReady } = probes
+  const metricsDeps = { ...security, logger: throttledLogger, whyNotLive, whyNotReady }
   const metricsServer =
     monitoring &&
     new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), metricsDeps)

@@ -1,10 +1,10 @@
 import { createServer } from 'node:http'
-import type { Socket } from 'node:net'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Logger } from '../../common/base/ports.js'
 import { formatAddress, type HostPort } from '../../common/process/addresses.js'
+import { limitConnections } from '../../common/process/connection-limit.js'
 import { processMetrics } from '../../common/process/process-metrics.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
@@ -36,7 +36,7 @@ interface MonitoringServerDeps {
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly authenticate: Authenticate
-  /** Above this limit, the server closes the oldest connection. A probe is the newest, so it gets through. */
+  /** Above this limit, the server closes an old connection for each new one. */
   readonly connectionsMax: number
 }
 
@@ -57,17 +57,7 @@ export async function startMonitoringServer(
     (request, response) => void listener(request, response),
   )
   const tlsAcceptor = withTls(server, tls)
-  const sockets = new Set<Socket>()
-  server.on('connection', (socket) => {
-    sockets.add(socket)
-    socket.once('close', () => sockets.delete(socket))
-    if (sockets.size <= connectionsMax) return
-    const [oldest] = sockets
-    sockets.delete(oldest!)
-    oldest!.destroy()
-    const problem = `${connectionsMax} connections are open on port ${socket.localPort}, the maximum`
-    logger.log('warn', `${problem}: the oldest is disconnected. Find out who holds them (ss -tn)`)
-  })
+  limitConnections(server, connectionsMax, logger)
   server.headersTimeout = REQUEST_MS_MAX
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)

@@ -6,6 +6,7 @@ import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
 import type { HostPort } from '../../../common/process/addresses.js'
+import { limitConnections } from '../../../common/process/connection-limit.js'
 import { NodeLogger } from '../../../common/process/node-logger.js'
 import { processMetrics } from '../../../common/process/process-metrics.js'
 import type { ListenerTls, TlsAcceptor } from '../../../common/security/acceptor.js'
@@ -18,7 +19,14 @@ import type { Probes } from './probes.js'
 
 export { PrometheusHostMetrics } from './prometheus.js'
 
-const LIMITS = { stallMs: 5_000, uploadMsMax: 5_000, uploadBytesPerSecondMin: 1_024, connectionsMax: 128 }
+const CONNECTIONS_MAX = 128
+const LIMITS = {
+  stallMs: 5_000,
+  uploadMsMax: 5_000,
+  uploadBytesPerSecondMin: 1_024,
+  // This limit would refuse new connections, including those of probes.
+  connectionsMax: Number.POSITIVE_INFINITY,
+}
 
 interface MetricsServerDeps extends Probes {
   readonly logger: Logger
@@ -58,6 +66,7 @@ export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   /** Starts listening, and returns the URL to scrape. */
   async listen(address: HostPort): Promise<string> {
     this.#tlsAcceptor = withTls(this.#server, this.#deps.tls)
+    limitConnections(this.#server, CONNECTIONS_MAX, this.#deps.logger)
     const bound = await listenOn(this.#server, address, 'the metrics server')
     this.#server.on('error', (error) => this.#log(error))
     return `${this.#tlsAcceptor ? 'https' : 'http'}://${bound}/metrics`
