@@ -327,6 +327,18 @@ describe.skipIf(problem !== null)(title, () => {
       })
     })
 
+    it('replaces a lost volume without a fourth node', async () => {
+      const replacing = section('Replacing a lost volume')
+      const log = () => operator.run('kubectl logs holdfast-0 || true')
+      const replace = async () => {
+        await operator.run(replacing.block('delete pvc'))
+        await expect.poll(log, PATIENTLY).toContain('--node 1 --join')
+        await operator.run(replacing.block('node rejoin'))
+      }
+      await underTraffic('replacing a volume', replace, { callers: SHOP_CALLERS })
+      expect(await operator.runConnected('holdfast status')).toContain('3 of 3 nodes are up')
+    })
+
     it('has restarted no container', async () => {
       const restarted = (await operator.pods()).filter(({ status }) => status.containerStatuses![0]!.restartCount > 0)
       expect(restarted.map(({ metadata }) => metadata.name)).toEqual([])
