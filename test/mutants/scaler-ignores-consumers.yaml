@@ -2,7 +2,7 @@ breaks: a sleeping app wakes for consumer lag
 standsFor: events that are consumed only after the next call
 killedBy:
   test: test/platform/runner/runner
-  title: for the dead letters of a consumer, until that is dropped
+  title: for the lag of the consumer reader, even if its host has crashed
 edits:
   - file: src/app/runtime/diagnostics/next-due.ts
     text: |-

@@ -2,7 +2,7 @@ breaks: a sleeping app wakes for the queued tasks that its shard records count
 standsFor: a run that was started just before its host crashed, and never executes
 killedBy:
   test: test/platform/runner/runner
-  title: reports the backlog that does not fit its memory, deploys all the same, and shares it with a new runner
+  title: for the tasks of the workflow job, even if its host has crashed
 edits:
   - file: src/app/runtime/diagnostics/next-due.ts
     text: |-

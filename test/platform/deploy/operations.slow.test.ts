@@ -142,7 +142,7 @@ describe('releases', () => {
         await platform.deploy(exporting(cart({ version: 2 })), { raiseVersion: true })
         return batch(...args)
       })
-      await expect(rollback(context, 1)).rejects.toThrow('cannot read what version 2 has written')
+      await expect(rollback(context, 1)).rejects.toThrow(/was not activated: .*cannot read what version 2 has written/)
     }))
 
   it('that were rolled back are skipped by the next rollback', () =>

@@ -132,6 +132,19 @@ describe('an app stays awake', () => {
       await platform.untilAsleep()
     }))
 
+  it.each([
+    ['the lag of the consumer reader', CAUSES.consumer],
+    ['the tasks of the workflow job', CAUSES.task],
+  ])('for %s, even if its host has crashed', (reason, cause) =>
+    withRunner(async (platform, machine) => {
+      const { manifest } = await platform.deploy(new Model(platform.cluster).program())
+      await cause(await platform.addCaller(), 'a')
+      machine.crash()
+      const due = await new DueReader(platform.db, APP).nextDue(manifest, await readRegistry(platform.db, APP), 1)
+      expect(due).toEqual({ atMs: 0, reason })
+    }),
+  )
+
   it('until a new expireAfter applies to its existing entities', () =>
     withRunner(async (platform) => {
       await platform.deploy(exporting(note()))
