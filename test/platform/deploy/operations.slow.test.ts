@@ -138,9 +138,13 @@ describe('releases', () => {
       await platform.deploy(exporting(cart()))
       const context = platform.context()
       const batch = context.db.batch.bind(context.db)
-      vi.spyOn(context.db, 'batch').mockImplementationOnce(async (...args) => {
-        await platform.deploy(exporting(cart({ version: 2 })), { raiseVersion: true })
-        return batch(...args)
+      const spy = vi.spyOn(context.db, 'batch').mockImplementation(async (operations, options) => {
+        // An earlier batch, which writes nothing, only reads the cluster time.
+        if (operations.some((each) => 'put' in each)) {
+          spy.mockRestore()
+          await platform.deploy(exporting(cart({ version: 2 })), { raiseVersion: true })
+        }
+        return batch(operations, options)
       })
       await expect(rollback(context, 1)).rejects.toThrow(/was not activated: .*cannot read what version 2 has written/)
     }))
