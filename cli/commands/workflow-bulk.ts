@@ -15,7 +15,7 @@ import { writeResult } from '../output/terminal.js'
 const FILTERS = ['status', 'diverged', 'label', 'since', 'until', 'limit'] as const
 const WHICH_RUNS = ['status', 'diverged'] as const
 const NOTHING_TO_RETRY =
-  'No matching run has a step to retry. A diverged run needs none, but code that can replay it: see `holdfast workflow describe`.'
+  'No matching run has a step to retry. If a run waits for code that can replay it, `holdfast workflow describe` says so.'
 /** For each command: the word for its result, and the filters of which --all needs one, because it cannot be undone. */
 const VERBS = {
   retry: { done: 'retried', needs: [] },

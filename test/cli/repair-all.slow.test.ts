@@ -149,7 +149,7 @@ describe('after a host has started with changed code', () => {
 
 describe('after a rollback to code without a patch that a run has taken', () => {
   beforeAll(async () => {
-    const run = await app.start('plan', undefined, { id: 'taxed' })
+    const run = await app.start('plan', undefined, { id: 'taxed', labels: { batch: 'taxed' } })
     await vi.waitUntil(async () => (await run.describe()).steps.at(-1)!.name === 'end', WAIT)
     await app.close()
     app = await host('charge')
@@ -162,7 +162,7 @@ describe('after a rollback to code without a patch that a run has taken', () => 
   })
 
   it('retry --all says why it has nothing to retry', async () => {
-    const { out, err } = await holdfast('retry plan --all --status stuck')
-    expect([out, err]).toEqual(['0 retried\n', expect.stringContaining('A diverged run needs none')])
+    const { out, err } = await holdfast('retry plan --all --status stuck --label batch=taxed')
+    expect([out, err]).toEqual(['0 retried\n', expect.stringContaining('waits for code that can replay it')])
   })
 })

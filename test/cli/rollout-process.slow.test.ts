@@ -117,7 +117,7 @@ describe.sequential('an app on two runners', () => {
     }))
 
   it('runs no old code after a deploy and a rollback while one runner is paused', async () => {
-    const spread = /^host-\d+ +(\S+) +2 +ready.*\nhost-\d+ +(?!\1)\S+ +2 +ready/m
+    const spread = /^host-\d+ +(\S+) +\S+ +2 +ready.*\nhost-\d+ +(?!\1)\S+ +\S+ +2 +ready/m
     await expect.poll(async () => (await cli('app status shop')).out, { interval: 200 }).toMatch(spread)
     await underLoad(async () => {
       process.kill(runners[1]!.pid, 'SIGSTOP')
