@@ -80,11 +80,11 @@ export function* earlyTimeouts({ steps: nodes }: RunDescription, history: readon
 export function* orderViolations({ steps }: RunDescription, history: readonly HistoryEvent[]): Generator<string> {
   /** The tasks and commands in progress, and the open children, each with the name of its step. */
   const inProgress = new Map<string, string>()
-  /** The steps that have had a stuck child. Other compensations may overtake theirs. */
+  /** The steps that have had a stuck child, or a late result. Their compensation may start, or start again, after others. */
   const heldBack = new Set<string>()
   let lastCompensated = steps.length
   for (const { type, step: node = '', child, changes } of history) {
-    if (type === 'childStuck') heldBack.add(node)
+    if (type === 'childStuck' || type === 'discarded') heldBack.add(node)
     if (type === 'childStarted' || type === 'sent') inProgress.set(child ?? node, node)
     else if (child || ['completed', 'failed', 'aborted'].includes(type)) inProgress.delete(child ?? node)
     if ([...inProgress.values()].filter((step) => step === node).length > MAP_CONCURRENCY)
