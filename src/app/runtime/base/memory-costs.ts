@@ -30,5 +30,5 @@ export const MEMORY_COSTS = {
   /** A function also holds its input as it was before the function could change it, for a replay. */
   perInputByte: 3,
   /** A call or query that this process has made, and that has not been answered. */
-  outgoingCall: KiB,
+  outgoingCall: 1.25 * KiB,
 } as const
