@@ -119,7 +119,11 @@ export class Backend {
     const run: Run = this.#caller.app.getRun('order', id)
     await run.signal('ship', 'courier')
     // A task that was on a stopping host may wait for the next one, so this is no single call.
-    assert.deepEqual(await run.result({ timeout: '1m' }), [`invoice of ${id}`, 'courier', `label of ${id}`])
+    const result = await run.result({ timeout: '1m' }).catch(async (cause: Error) => {
+      const reasons = await errorsOfStuckRuns(this.#caller.app)
+      throw new Error([cause.message, ...reasons].join('; '), { cause })
+    })
+    assert.deepEqual(result, [`invoice of ${id}`, 'courier', `label of ${id}`])
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
@@ -133,6 +137,18 @@ export class Backend {
     }
     assert.ok(signal.aborted, 'it has ended by itself')
   }
+}
+
+/** A request that one host refuses from another fails no call. Its error shows only in the history of a run. */
+async function errorsOfStuckRuns(app: App): Promise<Set<string>> {
+  const errors = new Set<string>()
+  for (const workflow of ['order', 'delivery']) {
+    for await (const { id } of app.listRuns({ workflow, status: 'stuck' })) {
+      const history = await app.getRun(workflow, id).history()
+      for (const { error } of history) if (error !== undefined) errors.add(error)
+    }
+  }
+  return errors
 }
 
 /** Adds up what the partitions of the consumer have counted for each group of accounts. */
