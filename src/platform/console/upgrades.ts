@@ -1,4 +1,4 @@
-/** Says how far an upgrade of Holdfast has got. That is no problem, but it explains restarts, and must not be forgotten. */
+/** Shows the progress of a rolling upgrade. It explains restarts, and reminds the operator to finalize. */
 import { APP_FORMAT } from '../../common/base/library.js'
 import type { AppHealth } from '../deploy/health.js'
 import type { Content } from './html.js'

@@ -24,7 +24,7 @@ const LIMITS = {
   stallMs: 5_000,
   uploadMsMax: 5_000,
   uploadBytesPerSecondMin: 1_024,
-  // This limit would refuse new connections, including those of probes.
+  // The HTTP server's own limit refuses new connections, including probes. `limitConnections` closes old ones instead.
   connectionsMax: Number.POSITIVE_INFINITY,
 }
 
