@@ -169,9 +169,7 @@ export class NodeProcess {
     const [command, ...rest] = [...(addresses.wrapper ?? []), process.execPath, this.build.cliPath, ...args]
     this.#sentSignal = null
     const fromByte = fstatSync(log).size
-    // The default cache size assumes that a node has the machine to itself. Older builds reject the setting.
-    const defaults = this.build.name === THIS_BUILD.name ? { HOLDFAST_CACHE_SIZE: '128MiB' } : {}
-    this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...defaults, ...process.env, ...env } })
+    this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...environmentFor(this.build), ...env } })
     // This listener is registered first, so it runs before another one can restart the node.
     this.#child.once('exit', (code, signal) => {
       const exit = unexpectedExit({ code, signal }, { sentSignal: this.#sentSignal, logFile: this.logFile, fromByte })
@@ -355,6 +353,13 @@ async function createNodes(directory: string, options: ClusterOptions): Promise<
     )
   }
   return nodes
+}
+
+/** A node refuses a HOLDFAST_ variable that it does not know, so an older build inherits none. */
+function environmentFor(build: Build): NodeJS.ProcessEnv {
+  // The default cache size assumes that a node has the machine to itself.
+  if (build.name === THIS_BUILD.name) return { HOLDFAST_CACHE_SIZE: '128MiB', ...process.env }
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_')))
 }
 
 function flag(name: string, value: string | undefined): string[] {
