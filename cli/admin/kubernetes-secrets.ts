@@ -3,9 +3,8 @@ import { createHash } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
-import { CERTIFICATE_FILES } from '../../src/common/security/certificates.js'
+import { appUri, CERTIFICATE_FILES } from '../../src/common/security/certificates.js'
 import { generateSecretsKey } from '../../src/platform/deploy/secrets.js'
 import { generateBackupKey } from '../../src/server/backup/stores/key.js'
 import { issueCertificates } from './cert-folder.js'
@@ -77,10 +76,11 @@ function subjectsOf({ namespace, release, clusterDomain, apps }: HelmRelease): M
     ['prometheus', { kind: 'user', name: 'prometheus', hosts: [] }],
   ])
   for (const app of apps) {
-    if (subjects.get(app)?.name === app)
-      throw invalidArgument('the name of an app', app, "one that none of the chart's own users has")
-    const name = service(`-app-${app}`)
-    subjects.set(`app-${app}`, host(app, name, `${name}.${clusterDomain}`, `*.${namespace}.pod.${clusterDomain}`))
+    // Without the prefix, an app named `admin` would act as the user of that name.
+    const user = `app-${app}`
+    const name = service(`-${user}`)
+    const pods = `*.${namespace}.pod.${clusterDomain}`
+    subjects.set(user, host(user, name, `${name}.${clusterDomain}`, pods, appUri(app)))
   }
   return subjects
 }

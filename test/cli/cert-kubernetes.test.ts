@@ -68,10 +68,23 @@ describe('holdfast cert kubernetes', () => {
   })
 
   it('adds the names that a certificate lacks, and keeps its others', async () => {
-    await cert('create', '--host shop=shop.example.com')
+    await cert('create', '--host app-shop=shop.example.com')
     const certificate = new X509Certificate(decode((await secretsFor())['holdfast-app-shop'], 'tls.crt'))
     const names = ['shop.example.com', 'holdfast-app-shop.prod.svc', '10-244-0-7.prod.pod.cluster.local']
     expect(names.filter((name) => certificate.checkHost(name) === undefined)).toEqual([])
+  })
+
+  it.each(['root', 'runner', 'admin'])('does not let an app named %s act as the user of that name', async (app) => {
+    const secrets = await secretsFor(`--namespace prod --apps ${app}`)
+    const { subject } = new X509Certificate(decode(secrets[`holdfast-app-${app}`], 'tls.crt')).toLegacyObject()
+    expect(subject.CN).toBe(`app-${app}`)
+  })
+
+  it("restricts an app's certificate to that app, also after a renewal", async () => {
+    await secretsFor()
+    await cert('renew')
+    const certificate = new X509Certificate(decode((await secretsFor())['holdfast-app-shop'], 'tls.crt'))
+    expect(certificate.subjectAltName).toContain('URI:holdfast://app/shop')
   })
 
   it("prints neither the CA's key, nor any private key with the CA's certificate", async () => {
@@ -81,7 +94,6 @@ describe('holdfast cert kubernetes', () => {
   })
 
   it.each([
-    ...['root', 'runner', 'console', 'saver', 'prometheus'].map((name) => [`--namespace prod --apps ${name}`, name]),
     ['--namespace prod --apps My_Shop', 'My_Shop'],
     ['--namespace a.b', 'a.b'],
     ['--namespace prod --cluster-domain a..b', 'a..b'],

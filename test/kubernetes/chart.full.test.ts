@@ -121,7 +121,6 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     ['an issuer without a name', { tls: { issuerRef: { kind: 'Issuer' } } }, /\/tls\/issuerRef.*name/],
     ['an app that cannot name a Service', { apps: [{ name: 'my_shop' }] }, /\/apps\/0\/name.*my_shop/],
     ['an app twice', { apps: [{ name: 'shop' }, { name: 'shop' }] }, /shop twice/],
-    ['an app that would be root', { apps: [{ name: 'root' }] }, /an app is named root/],
     ['a flag as a permission', { apps: [{ name: 'shop', permissions: ['--help'] }] }, /permissions\/0/],
     ['a misspelled permission', { apps: [{ name: 'shop', permissions: ['reed:cart/*'] }] }, /permissions\/0/],
     ['a permission without its keys', { apps: [{ name: 'shop', permissions: ['read'] }] }, /permissions\/0/],
@@ -178,7 +177,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
       found === '$$' ? '$' : 'expanded',
     )
     const args = execFileSync('sh', ['-ec', `holdfast() { printf '%s\\n' "$@"; }\n${script}`]).toString()
-    expect(args).toContain(['shop', 'host:shop', ...permissions, 'user'].join('\n'))
+    expect(args).toContain(['app-shop', 'host:shop', ...permissions, 'user'].join('\n'))
   })
 
   it('gives nodes and runners time to stop', () => {
@@ -250,7 +249,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
         secret: spec.secretName,
         kind: spec.subject.organizationalUnits[0],
         name: spec.commonName,
-        hosts: [...(spec.dnsNames ?? []), ...(spec.ipAddresses ?? [])],
+        hosts: [...(spec.dnsNames ?? []), ...(spec.ipAddresses ?? []), ...(spec.uris ?? [])],
       }))
       expect(new Set(requested)).toEqual(new Set(issued))
     })

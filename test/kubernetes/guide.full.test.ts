@@ -250,8 +250,8 @@ describe.skipIf(problem !== null)(title, () => {
       const roles: { name: string; permissions: string[] }[] = await holdfastJson('role list')
       expect(Object.fromEntries(roles.map(({ name, permissions }) => [name, permissions]))).toMatchObject({
         runner: ['runner:shop'],
-        shop: ['host:shop'],
-        game: ['host:game'],
+        'app-shop': ['host:shop'],
+        'app-game': ['host:game'],
         console: ['monitor'],
         saver: ['backup'],
         prometheus: ['monitor'],
@@ -348,7 +348,7 @@ describe.skipIf(problem !== null)(title, () => {
   describe('later', () => {
     it('renews the certificates of running pods', async () => {
       await operator.run(section('Renewing certificates').block('cert renew'))
-      const renewed = readFileSync(operator.path('certs/host-shop/tls.crt'), 'utf8').trim()
+      const renewed = readFileSync(operator.path('certs/host-app-shop/tls.crt'), 'utf8').trim()
       const presented = () => operator.run('openssl s_client -connect holdfast-app-shop.holdfast.svc:443 || true')
       await expect.poll(presented, PATIENTLY).toContain(renewed)
     })

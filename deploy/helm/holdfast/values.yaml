@@ -51,7 +51,7 @@ runners:
   nodeSelector: {}
   tolerations: []
 
-# The apps that may be deployed. Each gets a user of its name, and the Service RELEASE-app-NAME. Only `name` is required.
+# The apps that may be deployed. Each gets the user app-NAME, and the Service RELEASE-app-NAME. Only `name` is required.
 apps: []
 # - name: shop
 #   # What the app's user may do besides hosting the app. Removing a permission here does not revoke it.

@@ -41,7 +41,13 @@ export async function openSecurity(db: Holdfast, options: AppSecurityOptions) {
   const authorization = dialerOptions.authorization
     ? async () => formatAuthorization(await db.auth.login({ app }))
     : null
-  const dialer = new Dialer({ ...dialerOptions, authorization, expectedHolders: SERVERS, allowPlaintext: insecure })
+  const dialer = new Dialer({
+    ...dialerOptions,
+    authorization,
+    expectedHolders: SERVERS,
+    app,
+    allowPlaintext: insecure,
+  })
   return { user, dialer, ...listener }
 }
 
@@ -50,7 +56,9 @@ export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure,
   const { credentials, auth } = connectionOf(db)
   const { certs } = credentials
   const certificates =
-    certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
+    certs === undefined || hosts === null
+      ? null
+      : await Certificates.open(certs, { kinds: SERVERS, hosts, app }, logger)
   const audit = new AuditLog(logger, realClock)
   const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   return {

@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
 import { BoundedSet } from '../base/bounded.js'
-import { type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
+import { appMismatch, type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
 import { SOCKET_SIGNAL_OPTION, targetOf } from './name-resolver.js'
 
@@ -21,6 +21,8 @@ export interface DialerOptions {
   readonly certificates?: Certificates | null
   /** The kinds of certificate that the server may present. By default it must be a node's. */
   readonly expectedHolders?: readonly CertificateSubject['kind'][]
+  /** The app whose hosts are dialed. A certificate that is restricted to other apps is rejected. */
+  readonly app?: string
   /**
    * Alternates between TLS and plaintext when connecting to an address fails. This is needed while a cluster migrates
    * to TLS.
@@ -55,12 +57,9 @@ export class Dialer {
       return new DialedClient(address, grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
     const checkServerIdentity = (_: string, presented: PeerCertificate) => {
-      const mismatch = this.#options.isOwnAddress?.(address)
-        ? null
-        : hostMismatch(new X509Certificate(presented.raw), host)
       const reason =
         certificates.rejectionReason(presented, this.#options.expectedHolders ?? ['node']) ??
-        (mismatch && `its certificate ${mismatch}`)
+        this.#nameMismatch(new X509Certificate(presented.raw), address, host)
       return reason === null ? undefined : new Error(reason)
     }
     const tls = new RotatingCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
@@ -75,6 +74,15 @@ export class Dialer {
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata()
     return metadata
+  }
+
+  /** Returns why the certificate is not for the server that was dialed, or null if it is. */
+  #nameMismatch(certificate: X509Certificate, address: string, host: string): string | null {
+    const { isOwnAddress, app } = this.#options
+    const wrongHost = isOwnAddress?.(address) ? null : hostMismatch(certificate, host)
+    const wrongApp = app === undefined ? null : appMismatch(certificate, app)
+    const mismatch = wrongHost ?? wrongApp
+    return mismatch && `its certificate ${mismatch}`
   }
 
   /**

@@ -17,7 +17,7 @@ export interface KeyPair {
 }
 
 export interface CertificateRequest extends Omit<CertificateSubject, 'cluster'> {
-  /** The DNS names and IP addresses that the certificate is valid for. */
+  /** The DNS names and IP addresses that the certificate is valid for, and any `appUri` that restricts it. */
   readonly hosts: readonly string[]
 }
 
@@ -48,7 +48,7 @@ export async function issueCertificate(
   const keys = await newKeys()
   const privateKey = createPrivateKey(ca.key).export({ type: 'pkcs8', format: 'der' })
   const { clientAuth, serverAuth } = x509.ExtendedKeyUsage
-  const names = hosts.map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const)
+  const names = hosts.map((value) => ({ type: typeOfName(value), value }))
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ O: issuer.getField('O') }, { OU: [kind] }, { CN: [name] }],
     issuer,
@@ -81,6 +81,11 @@ export function parseCertificate(
     hosts,
     until: certificate.notAfter,
   }
+}
+
+function typeOfName(name: string): 'ip' | 'url' | 'dns' {
+  if (isIP(name) !== 0) return 'ip'
+  return name.includes('://') ? 'url' : 'dns'
 }
 
 function newKeys(): Promise<webcrypto.CryptoKeyPair> {

@@ -36,6 +36,8 @@ export interface ListenerRequirements {
   readonly kinds: readonly CertificateSubject['kind'][]
   /** The DNS names or IP addresses that clients use to reach the listener. */
   readonly hosts: readonly string[]
+  /** The app that the listener serves, if any. */
+  readonly app?: string
 }
 
 /**
@@ -124,6 +126,23 @@ export function hostMismatch(certificate: X509Certificate, host: string): string
   return found === undefined ? `is for ${certificate.subjectAltName ?? 'no address'}, not for ${host}` : null
 }
 
+/**
+ * Returns the subject alternative name that restricts a host's certificate to an app. An address alone does not tell
+ * apps apart where they inherit each other's addresses, as pods do.
+ */
+export function appUri(app: string): string {
+  return `holdfast://app/${app}`
+}
+
+/** Returns why the certificate is not valid for a host of this app, or null. One that names no app is valid for all. */
+export function appMismatch(certificate: X509Certificate, app: string): string | null {
+  // Node escapes a comma within a name.
+  const names = certificate.subjectAltName?.split(', ') ?? []
+  const prefix = `URI:${appUri('')}`
+  const apps = names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
+  return apps.length === 0 || apps.includes(app) ? null : `is for the app ${apps.join(' and ')}, not for ${app}`
+}
+
 async function load(
   folder: string,
   requirements: ListenerRequirements | undefined,
@@ -180,6 +199,7 @@ function validateOwnCertificate(
     requirements?.kinds.includes(subject.kind) === false &&
       `is a ${subject.kind} certificate; expected one from \`holdfast cert create --${requirements.kinds[0]}\``,
     ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),
+    requirements?.app !== undefined && appMismatch(certificate, requirements.app),
   ].find(Boolean)
   if (problem) throw new Error(`${CERTIFICATE_FILES.cert} ${problem}`)
   return { ...subject, certificate }

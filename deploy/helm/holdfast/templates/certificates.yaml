@@ -27,7 +27,8 @@
 {{- $service := printf "%s-app-%s.%s" $release .name $svc }}
 {{- $pods := printf "*.%s.pod.%s" $.Release.Namespace $.Values.clusterDomain }}
 {{- $dns := list $service (printf "%s.%s" $service $.Values.clusterDomain) $pods .host | compact }}
-{{- $all = append $all (dict "secret" (printf "app-%s" .name) "kind" "host" "name" .name "dns" $dns) }}
+{{- $user := printf "app-%s" .name }}
+{{- $all = append $all (dict "secret" $user "kind" "host" "name" $user "dns" $dns "app" .name) }}
 {{- end }}
 
 {{- range $all }}
@@ -48,6 +49,9 @@ spec:
   {{- end }}
   {{- with .ips }}
   ipAddresses: {{ toJson . }}
+  {{- end }}
+  {{- with .app }}
+  uris: [{{ printf "holdfast://app/%s" . | quote }}]
   {{- end }}
   usages: [digital signature, client auth{{ if ne .kind "user" }}, server auth{{ end }}]
   privateKey: { algorithm: ECDSA, size: 256 }

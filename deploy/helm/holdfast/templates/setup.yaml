@@ -23,7 +23,7 @@ template:
             grant() { holdfast user grant --timeout 5m "$@"; }
             holdfast init --timeout 10m
             {{- range .Values.apps }}
-            grant {{ .name }} host:{{ .name }}
+            grant app-{{ .name }} host:{{ .name }}
               {{- /* Kubernetes turns $$ into $, and the shell takes all but a single quote literally. */}}
               {{- range .permissions }} '{{ . | replace "'" "'\\''" | replace "$" "$$" }}'{{ end }}
             {{- end }}

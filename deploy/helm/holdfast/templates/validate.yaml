@@ -26,9 +26,6 @@
 {{- fail (printf "apps lists %s twice; give each app its own name" .name) }}
 {{- end }}
 {{- $names = append $names .name }}
-{{- if has .name (list "root" "runner" "console" "saver" "prometheus") }}
-{{- fail (printf "an app is named %s, and would get the permissions of the user of that name; choose another name" .name) }}
-{{- end }}
 {{- if eq (.expose | default "") "Ingress" }}
 {{- if not .host }}
 {{- fail (printf "the app %s has an Ingress, but no host; set its public name, as in %s.example.com" .name .name) }}
