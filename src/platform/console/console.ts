@@ -11,7 +11,9 @@ import { messageOf, RejectedError } from '../../app/model/entity/calls/outcome.j
 import type { Holdfast } from '../../client/types.js'
 import { BoundedMap } from '../../common/base/bounded.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { silentLogger } from '../../common/base/ports.js'
 import { isLoopback, parseAddress } from '../../common/process/addresses.js'
+import { limitConnections } from '../../common/process/connection-limit.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Login } from '../../common/security/credentials.js'
 import { CHALLENGE, withTls } from '../../common/security/http.js'
@@ -135,8 +137,10 @@ export async function startConsole(
   // Assets are the same for everyone, so they need no login.
   for (const { path, type, text } of await readAssets())
     router.get(path, () => new Response(text, { headers: { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` } }))
-  const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: CONNECTIONS_MAX })
+  // The HTTP server's own limit refuses new connections, so a stranger's idle ones would lock operators out.
+  const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: Number.POSITIVE_INFINITY })
   const tlsAcceptor = withTls(server, security?.tls)
+  limitConnections(server, CONNECTIONS_MAX, silentLogger)
   const listening = await listenOn(server, address, 'the console')
   history.start()
   return {
