@@ -1,7 +1,7 @@
 import type { NodeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
-import { versionMs } from '../../../common/base/version.js'
+import { maxVersion, minVersion, versionAt, versionMs } from '../../../common/base/version.js'
 import type { NodeStatus } from '../../../common/protocol/status.js'
 import { BusyMeter } from '../background/allocator/busy-meter.js'
 import { PlacementAgent } from '../background/allocator/placement-agent.js'
@@ -369,6 +369,22 @@ export class StoreComponents {
         },
       }),
     }
+  }
+
+  /**
+   * Log time, as far as the clocks or a local Raft log confirm it. If most clocks were ahead for a moment, this
+   * node's log time may have jumped while that of the leaders has not, and they would reject a client that adopts it.
+   */
+  versionForClients(): Version {
+    const { now, clusterMs } = this.time
+    // Log time is often a little ahead. Leaders accept twice this much, which leaves room for their own error.
+    const toleranceMs = this.#options.limits.versionAheadMsMax / 2
+    let accepted = clusterMs === null ? NO_VERSION : versionAt(Math.floor(clusterMs + toleranceMs))
+    for (const { raft } of this.replicas.values()) {
+      if (accepted >= now) break
+      accepted = maxVersion(accepted, raft.lastTimestamp)
+    }
+    return minVersion(accepted, now)
   }
 
   /**

@@ -420,7 +420,7 @@ export class Store {
     const { time, nodes } = this.#components
     if (this.#serving) time.read()
     const { cluster, self } = this.#options
-    return { cluster, node: self.node, nodes: nodes.all, version: time.now }
+    return { cluster, node: self.node, nodes: nodes.all, version: this.#components.versionForClients() }
   }
 
   replica(range: RangeId): Replica | undefined {
