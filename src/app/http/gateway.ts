@@ -101,7 +101,8 @@ export class HttpGateway {
   /** The DNS names and IP addresses in the certificate that the gateway presents, if it has TLS. */
   get certificateNames(): string[] | undefined {
     const names = this.#deps.guard?.tls?.certificates.current.own?.certificate.subjectAltName
-    return names?.split(', ').map((name) => name.slice(name.indexOf(':') + 1))
+    const addresses = names?.split(', ').filter((name) => !name.startsWith('URI:'))
+    return addresses?.map((name) => name.slice(name.indexOf(':') + 1))
   }
 
   /** Starts listening, and returns the gateway's URL. */

@@ -55,10 +55,10 @@ export async function openSecurity(db: Holdfast, options: AppSecurityOptions) {
 export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
   const { credentials, auth } = connectionOf(db)
   const { certs } = credentials
+  // A port without addresses, such as that of a runner's metrics, is not dialed by the app's callers.
+  const requirements = hosts && { kinds: SERVERS, hosts, ...(hosts.length > 0 && { app }) }
   const certificates =
-    certs === undefined || hosts === null
-      ? null
-      : await Certificates.open(certs, { kinds: SERVERS, hosts, app }, logger)
+    certs === undefined || requirements === null ? null : await Certificates.open(certs, requirements, logger)
   const audit = new AuditLog(logger, realClock)
   const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   return {

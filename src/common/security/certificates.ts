@@ -36,7 +36,7 @@ export interface ListenerRequirements {
   readonly kinds: readonly CertificateSubject['kind'][]
   /** The DNS names or IP addresses that clients use to reach the listener. */
   readonly hosts: readonly string[]
-  /** The app that the listener serves, if any. */
+  /** The app for which callers dial the listener. */
   readonly app?: string
 }
 
@@ -138,9 +138,10 @@ export function appUri(app: string): string {
 export function appMismatch(certificate: X509Certificate, app: string): string | null {
   // Node escapes a comma within a name.
   const names = certificate.subjectAltName?.split(', ') ?? []
-  const prefix = `URI:${appUri('')}`
-  const apps = names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
-  return apps.length === 0 || apps.includes(app) ? null : `is for the app ${apps.join(' and ')}, not for ${app}`
+  // A misspelled URI of our scheme restricts the certificate too, and must not make it valid for all apps.
+  const uris = names.filter((name) => /^URI:"?holdfast:/i.test(name))
+  if (uris.length === 0 || uris.includes(`URI:${appUri(app)}`)) return null
+  return `is for ${uris.join(', ')}, not for the app ${app}`
 }
 
 async function load(

@@ -2,19 +2,26 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import tls from 'node:tls'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { appUri } from '../../../src/common/security/certificates.js'
+import { readAppUser } from '../../../src/platform/runner/node/child/permissions.js'
 import { Box, TlsFixture } from './fixture.js'
 
-const APPS_BY_USER = { own: ['app'], both: ['blog', 'app'], blog: ['blog'], longer: ['app2'] }
+const URIS_BY_USER = {
+  own: [appUri('app')],
+  both: [appUri('blog'), appUri('app')],
+  blog: [appUri('blog')],
+  longer: [appUri('app2')],
+  misspelled: ['HOLDFAST://apps/blog'],
+}
 
 let fixture: TlsFixture
 beforeEach(async () => {
   fixture = new TlsFixture()
   await fixture.start(1, { ann: ['call:app/*'] })
-  for (const [name, apps] of Object.entries(APPS_BY_USER)) {
-    const hosts = ['127.0.0.1', ...apps.map(appUri)]
+  for (const [name, uris] of Object.entries(URIS_BY_USER)) {
+    const hosts = ['127.0.0.1', ...uris]
     await issueCertificates(fixture.certs(), { subjects: [{ kind: 'host', name, hosts }], days: 1 })
     await fixture.root.auth.grant(name, ['host:app'])
   }
@@ -43,9 +50,9 @@ it.each(['host-app', 'host-own', 'host-both'])('a host with the certificate %s i
   expect(await caller.entity(Box, 'a').add()).toEqual([1, null])
 })
 
-it.each(['blog', 'longer'] as const)('a host does not start with the certificate of %s', async (user) => {
+it.each(['blog', 'longer', 'misspelled'] as const)('a host does not start with the certificate of %s', async (user) => {
   const opened = fixture.open(await fixture.as(`host-${user}`), { modules: [Box] })
-  await expect(opened).rejects.toThrow(`is for the app ${APPS_BY_USER[user]}, not for app`)
+  await expect(opened).rejects.toThrow(`is for URI:${URIS_BY_USER[user]}, not for the app app`)
 })
 
 it.each([
@@ -55,6 +62,16 @@ it.each([
   const impostor = await startImpostor('host-blog')
   await fixture.open(await fixture.as('host-own'), { modules: [Box], advertise: impostor.address })
   const caller = await fixture.open(await fixture.as(certName), { timeout: 2_000 })
-  await expect(caller.entity(Box, 'a').add()).rejects.toThrow('its certificate is for the app blog, not for app')
+  await expect(caller.entity(Box, 'a').add()).rejects.toThrow(
+    'its certificate is for URI:holdfast://app/blog, not for the app app',
+  )
   expect(impostor.receivedBytes).toBe(0)
+})
+
+it("the advice for an app without a user names the user of its certificate, and not the app's namesake", async () => {
+  await fixture.root.auth.deleteUser('own')
+  vi.stubEnv('HOLDFAST_ENDPOINTS', fixture.endpoints.join())
+  vi.stubEnv('HOLDFAST_CERTS', fixture.certs('host-own'))
+  fixture.onCleanup(async () => void vi.unstubAllEnvs())
+  await expect(readAppUser('app')).rejects.toThrow('holdfast user grant own host:app')
 })

@@ -4,6 +4,7 @@ import { connect } from '../../../../client/index.js'
 import { grantCommand } from '../../../../common/access/grants.js'
 import { type AppVerb, Permissions, parseKeyPermission } from '../../../../common/access/permissions.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { Certificates } from '../../../../common/security/certificates.js'
 
 /** The release is in order, but an operator must act before it can run. */
 export class MissingPermissionsError extends Error {}
@@ -15,14 +16,16 @@ interface AppUser {
 
 /** Returns the user as whom the app runs, or null in a cluster without TLS. */
 export async function readAppUser(app: string): Promise<AppUser | null> {
-  if (process.env.HOLDFAST_CERTS === undefined) return null
+  const certs = process.env.HOLDFAST_CERTS
+  if (certs === undefined) return null
   try {
     const db = await connect()
     const { user, permissions } = await db.auth.whoAmI().finally(() => db.close())
     return { name: user, granted: Permissions.reported(permissions) }
   } catch (error) {
     if (!(error instanceof HoldfastError && error.code === 'UNAUTHENTICATED')) throw error
-    const advice = `If the app has no user yet, run \`${grantCommand(app, [`host:${app}`])}\` as an admin`
+    const user = (await Certificates.open(certs)).current.own?.name ?? app
+    const advice = `If the app has no user yet, run \`${grantCommand(user, [`host:${app}`])}\` as an admin`
     throw new MissingPermissionsError(`the app's certificate was rejected: ${error.message}. ${advice}`)
   }
 }
