@@ -26,13 +26,14 @@ afterEach(() => vi.restoreAllMocks())
 function installCarrier({ clock }: SimulatedCluster) {
   const cancelled = new Set<string>()
   const state = { labels: new Map<string, Parcel>(), fault: '', isCancelDown: false }
-  vi.spyOn(carrier, 'book').mockImplementation(async (parcel) => {
+  vi.spyOn(carrier, 'book').mockImplementation(async (parcel, signal) => {
     const fault = parcel.warehouse === 'Porto' ? state.fault : ''
     await clock.sleep(parcel.warehouse === 'Porto' ? 100 : 20)
     if (fault === 'refusal' || cancelled.has(parcel.reference)) return null
     state.labels.set(parcel.reference, parcel)
     if (fault === 'error') throw new Error('connection reset')
     if (fault === 'timeout') await clock.sleep('6s')
+    signal.throwIfAborted()
     return parcel.warehouse
   })
   vi.spyOn(carrier, 'cancel').mockImplementation(async (reference) => {
@@ -91,7 +92,7 @@ async function openShop(cluster: SimulatedCluster, seed: number) {
   }
 
   /** Moves the cluster's time ahead. The restarted hosts find their timers due. */
-  async function skip(offset: '20m' | '25h') {
+  async function skip(offset: '20m' | '25h' | '90d') {
     for (const target of [1, 2, 3]) cluster.inject({ kind: 'clock skew', target, offset })
     for (const host of hosts) await host.restart()
   }
@@ -211,7 +212,7 @@ describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i',
   })
 
   scenario(
-    'when customers and operators retry a day later',
+    'when a customer retries a day later, and an operator months later',
     async ({ app, carrier, cluster, kill, reach, skip, expectSold }) => {
       const buy = async (id: string, lines: Line[]) => {
         const run = await app.start(checkout, { ...ORDER, lines }, { id })
@@ -230,7 +231,10 @@ describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i',
       await expect(cancelled.result(WAIT)).rejects.toMatchObject({ code: 'STUCK' })
 
       await skip('25h')
-      // The retries must not depend on the account's history, so wait until that has been trimmed.
+      await buy('paid', LINES)
+
+      await skip('90d')
+      // The retry must not depend on the account's history, so wait until that has been trimmed.
       await app.entity(Account, 'ann').query('balance')
       await cluster.clock.sleep('70s')
       await expect(app.entity(Account, 'ann').stateAt(1)).rejects.toMatchObject({ code: 'COMPACTED' })
@@ -239,8 +243,7 @@ describe.each([1, 2, 3, 4, 5, 6])('the shop conserves money and stock, seed %i',
       await kill()
       await expect(cancelled.result(WAIT)).rejects.toMatchObject({ code: 'CANCELLED' })
       const { startedAt, updatedAt } = await cancelled.describe()
-      expect(updatedAt - startedAt).toBeGreaterThan(86_400_000)
-      await buy('paid', LINES)
+      expect(updatedAt - startedAt).toBeGreaterThan(90 * 86_400_000)
       await app.entity(Account, 'ann').credit(10_000)
       await buy('after-top-up', lamp)
       await expectSold([...LINES, ...lamp], { topUp: 10_000 })
