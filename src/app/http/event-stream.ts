@@ -56,6 +56,7 @@ export function createValueFormatter(exchange: Exchange): (id: number, value: un
 export async function sendEvents(exchange: Exchange, stream: EventStream): Promise<void> {
   const { clock, limits, streamMsMax } = exchange.shared
   let denial: unknown
+  exchange.beginWait()
   exchange.ticket.admitConnection()
   const endStream = stream.access.admitStream(stream.action, (error) => {
     denial ??= error

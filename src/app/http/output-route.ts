@@ -30,6 +30,7 @@ async function streamOutput({ app, exchange, access, id, query }: RouteContext, 
   // The client has seen the last event. Only the status 204 keeps an EventSource from reconnecting.
   if (after === END_ID) return exchange.sendNoContent()
   const child = query.get('child') ?? undefined
+  exchange.beginWait()
   const { batches, links } = await exchange.unlessInterrupted(
     openOutput({ app, access }, workflow, { id, after, child, signal: exchange.signal }),
   )

@@ -292,7 +292,7 @@ async function sendResult(
 ): Promise<void> {
   const { id } = run
   const { visitorRequest } = exchange
-  if (exchange.isDraining) exchange.interrupt()
+  exchange.beginWait()
   const [outcome] = await Promise.allSettled([
     exchange.unlessInterrupted(run.forClient({ visitorRequest }).result({ timeout })),
   ])
