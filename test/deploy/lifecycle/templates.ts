@@ -51,7 +51,7 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, 
       await page.fill('#key', 'a guess')
       await page.getByText('Sign in').click()
       await page.getByText('Send your API key').waitFor()
-      expect(await statusOf(page, '/account/acme/endpoints')).toBe(401)
+      expect(await statusOf(page, '/account/acme/endpoints')).toBe(403)
     },
   },
 }

@@ -32,7 +32,7 @@ async function request(path: string, input?: unknown): Promise<number> {
   for (;;) {
     requests++
     try {
-      const response = await fetch(ORIGIN + path, options)
+      const response = await followResult(await fetch(ORIGIN + path, options))
       const body = await response.text()
       if (response.status === 200) return Number(body)
       noteFailure(`${path}: ${response.status} ${body.slice(0, 200)}`)
@@ -41,6 +41,17 @@ async function request(path: string, input?: unknown): Promise<number> {
     }
     await sleep(INTERVAL_MS)
   }
+}
+
+/** A host that stops ends the wait for a run early, and says where to get the result. */
+async function followResult(first: Response): Promise<Response> {
+  const location = first.headers.get('Location')
+  let response = first
+  while (response.status === 202) {
+    await response.body?.cancel()
+    response = await fetch(`${ORIGIN}${location}?wait=1m`)
+  }
+  return response
 }
 
 function noteFailure(message: string): void {
