@@ -6,8 +6,8 @@ killedBy:
 edits:
   - file: src/app/runtime/owner/calls/serve-calls.ts
     text: |-
-      shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
+      const isHeld = shard.driver?.maybeHoldReply?.(activation, batch, reply)
     replacement: |-
       const isRejection = (outcome: Uint8Array) => Buffer.from(outcome).includes('rejected')
-          if (outcomes.every(isRejection)) return respond({ type: 'outcomes', outcomes })
-          shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes, ...(isOutOfTime && { isOutOfTime }) }))
+        if (outcomes.every(isRejection)) return respond({ type: 'outcomes', outcomes })
+        const isHeld = shard.driver?.maybeHoldReply?.(activation, batch, reply)
