@@ -55,7 +55,7 @@ export async function openSecurity(db: Holdfast, options: AppSecurityOptions) {
 export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
   const { credentials, auth } = connectionOf(db)
   const { certs } = credentials
-  // A port without addresses, such as that of a runner's metrics, is not dialed by the app's callers.
+  // `hosts` is empty for ports that no SDK client dials, such as a metrics port. Any app's certificate suits those.
   const requirements = hosts && { kinds: SERVERS, hosts, ...(hosts.length > 0 && { app }) }
   const certificates =
     certs === undefined || requirements === null ? null : await Certificates.open(certs, requirements, logger)

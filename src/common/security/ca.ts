@@ -17,7 +17,7 @@ export interface KeyPair {
 }
 
 export interface CertificateRequest extends Omit<CertificateSubject, 'cluster'> {
-  /** The DNS names and IP addresses that the certificate is valid for, and any `appUri` that restricts it. */
+  /** The subject alternative names: DNS names and IP addresses. An `appUri` among them limits the certificate to that app. */
   readonly hosts: readonly string[]
 }
 
