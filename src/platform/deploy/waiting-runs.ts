@@ -63,12 +63,8 @@ export function describeWaitingRuns({ workflow, task, release, count, ids }: Wai
   const problem = `${runs} ${taskLabel(task)}, which only the rolled-back release ${release} has`
   const advice = `To continue them, deploy a fix with the same version number, or activate that release again with \`holdfast rollback ${app} ${release}\``
   const sentences = [`${problem}${names.length === 0 ? '' : `: ${names.join(', ')}`}`, advice]
-  const version = functionVersionOf(type, task)
-  if (version !== null) sentences.push('Until then they accept no signal or update, although their timeouts go on')
-  if (version !== null && version > 1) {
-    sentences.push('A run whose migration has failed returns to its earlier version by itself')
-    sentences.push('A corrected migration does not run again for the others, so the function must correct their input')
-  }
+  if (functionVersionOf(type, task) !== null)
+    sentences.push('Until then they accept no signal or update, although their timeouts go on')
   return sentences.join('. ')
 }
 

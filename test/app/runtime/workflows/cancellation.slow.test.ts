@@ -106,7 +106,7 @@ describe('a cancelled function', () => {
   it.each<[string, Program, RegExp]>([
     ['has diverged', diverges, /may not have finished.*diverged/],
     ['cleans up for too long', (ctx) => ctx.nonCancellable(() => ctx.waitForSignal('never')), /cleanupTimeout/],
-    ['catches for ever', catchesForEver, /over 1000 steps after its cancellation/],
+    ['catches for ever', catchesForEver, /over 1000 steps or rounds after its cancellation/],
     ['throws in its cleanup', (ctx) => ctx.sleep('long', '1d').catch(() => JSON.parse('{')), /the function threw/],
   ])('is compensated, with a warning, if it %s', (_, work, warning) =>
     withProgram(

@@ -6,8 +6,11 @@
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
 import type { EntityContext } from '../../entity/types.js'
+import { ROUNDS_FORMAT } from '../rows/run-format.js'
+import { appFormatOf } from '../rows/run-log.js'
 import type { EarlierParses } from '../state/parsing.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import type { StopEvent } from './advance.js'
 import type { reducers } from './reducers.js'
 
 export type RunContext = EntityContext<RunEntityState, typeof reducers>
@@ -40,6 +43,17 @@ export function expectActive(ctx: RunContext, run: RunState, consequence: string
   if (hasResult(run)) throw rejection('FINISHED', `${ctx.id} has returned, so ${consequence}`)
   const reason = stopOf(run)
   if (reason !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${reason.status}, so ${consequence}`)
+}
+
+/** Whether events may have the fields of `ROUNDS_FORMAT`, which the hosts of Holdfast 0.7 would ignore. */
+export function hasRoundsFormat(ctx: RunContext): boolean {
+  return appFormatOf(HandlerContext.senderOf(ctx).definition) >= ROUNDS_FORMAT
+}
+
+/** Returns the data of the event for a cancel, or for the timeout of the run. */
+export function stopEventOf(ctx: RunContext): StopEvent {
+  const spansRounds = requireRun(ctx).function !== undefined && hasRoundsFormat(ctx)
+  return { at: ctx.nowMs, ...(spansRounds && { spansRounds }) }
 }
 
 export function earlierParsesOf(ctx: RunContext): EarlierParses {

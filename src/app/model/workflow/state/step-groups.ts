@@ -20,7 +20,6 @@ import {
 import {
   type ActionStep,
   type Children,
-  type ChildrenStep,
   MAIN_STEP,
   type StepState,
   type TransactionStep,
@@ -156,9 +155,12 @@ export function hasOrders({ toStop, toRetry = [] }: Children): boolean {
   return toStop.length > 0 || toRetry.length > 0
 }
 
-/** Whether this step stays open when its function continues as new, because child runs can take any time. */
-export function outlivesRound(step: StepState): step is ChildrenStep {
-  return step.kind === 'children' && isForwardStep(step) && step.status === 'running' && step.cancelReason === undefined
+/**
+ * Whether this step stays open when its function continues as new, because child runs can take any time. The round waits
+ * for those that have lost a race.
+ */
+export function outlivesRound(step: StepState): boolean {
+  return step.kind === 'children' && isForwardStep(step) && step.status === 'running' && step.cancelReason !== 'race'
 }
 
 function isOpenCompensation(step: ActionStep): boolean {
@@ -182,7 +184,7 @@ function isIndependentChild(step: StepState): boolean {
   return step.children.open.length > 0 && step.cancelReason === undefined && !step.hasNoWorker && !isRefused(step)
 }
 
-function hasOutcomeComing(step: StepState): boolean {
+export function hasOutcomeComing(step: StepState): boolean {
   if (step.delivery !== undefined) return step.delivery === 'ready'
   return step.kind === 'wait' ? step.spec.ms !== undefined : isFunctionStep(step)
 }

@@ -46,6 +46,11 @@ export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean 
   return entries === 0 || startsOver === true
 }
 
+/** Whether the function has ever been called, if only in an earlier round or before a restart. */
+export function hasTakenTurn({ round, entries }: FunctionState): boolean {
+  return round > 0 || entries > 0
+}
+
 /** Whether the function cannot take a turn until its next attempt, a repair or a deploy. */
 export function isBroken(run: FunctionRun): boolean {
   const mainStep = mainStepOf(run)

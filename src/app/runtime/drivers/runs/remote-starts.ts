@@ -61,7 +61,7 @@ export class RemoteStarts {
   #unbuiltIn(run: RunState | undefined, call: Call): (NewRun & { readonly version: number }) | undefined {
     const start = this.builtFor(run, call) === undefined ? newRunOf(call, run) : undefined
     const hosted = workflowOf(this.#shard.definition)
-    if (start?.version === undefined || hosted.hostedVersions.includes(start.version)) return undefined
+    if (start?.version === undefined || hosted.hostedVersions.has(start.version)) return undefined
     if (start.graph !== undefined && acceptsGraph(hosted, start.graph)) return undefined
     return { ...start, version: start.version }
   }

@@ -1,0 +1,60 @@
+/**
+ * Carries a cancel or a timeout from one round of a workflow function to the next, so that it reaches the same `catch` and
+ * `finally` blocks as in a plain loop (decision 0120).
+ *
+ * Say that a run is cancelled during the last step of a round, and that the step succeeds anyway. The function then
+ * continues as new without having noticed. So the next round begins, and its first step rejects with `CancelledError`.
+ *
+ * A loop that swallows that error would clean up again in each iteration. So a function that has received it gets only one
+ * more round, and none if it has cleaned up.
+ */
+
+import { isAction } from '../graphs/graph.js'
+import type { FunctionRun, FunctionState } from '../state/run.js'
+import type { StepState } from '../state/step.js'
+import type { NewStep } from './turn-actions.js'
+
+const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
+
+/** Returns when a cleanup that begins at this time is given up. */
+export function cleanupDeadlineAfter({ cleanupTimeoutMs }: FunctionRun, at: number): number {
+  return at + (cleanupTimeoutMs ?? CLEANUP_TIMEOUT_MS_DEFAULT)
+}
+
+/** Returns when the function's cleanup times out, if it has begun. A cancelled run has that deadline between rounds too. */
+export function cleanupDeadlineOf({ phase, cancellation }: FunctionState): number | undefined {
+  return phase.name === 'cleanup' ? phase.deadline : cancellation?.deadline
+}
+
+export function beginCancellation(run: FunctionRun, at: number): void {
+  const state = run.function
+  const deadline = cleanupDeadlineAfter(run, at)
+  state.cancellation = { stage: 'pending', deadline }
+  // A round that has continued as new may have used up most of its own time for cleanup.
+  if (state.phase.name === 'cleanup') state.phase = { name: 'cleanup', deadline }
+}
+
+/** Call it for each turn, with the step whose outcome the turn has received and the steps that it has asked for. */
+export function trackCancellation(run: FunctionRun, delivered: StepState | undefined, asked: readonly NewStep[]): void {
+  const { cancellation, ending } = run.function
+  // Once the function has continued as new, only the branches that it has left behind still take turns.
+  if (cancellation === undefined || ending !== undefined) return
+  if (cancellation.stage === 'pending' && delivered !== undefined && rejectsAsCancelled(delivered))
+    cancellation.stage = 'received'
+  if (cancellation.stage === 'received' && asked.some(isCleanup)) cancellation.stage = 'lastRound'
+}
+
+/** Whether the function has continued as new, and gets that round although its run is stopping. */
+export function continuesWhileStopping({ cancellation, ending }: FunctionState): boolean {
+  return ending?.type === 'continued' && cancellation !== undefined && cancellation.stage !== 'lastRound'
+}
+
+/** A handler's listener ends without an error, and the loser of a race has not been told of the run's cancellation. */
+function rejectsAsCancelled({ cancelReason, status, spec }: StepState): boolean {
+  return cancelReason !== undefined && cancelReason !== 'race' && status !== 'completed' && spec.type !== 'handler'
+}
+
+/** A stopping run refuses all other steps that do work. */
+function isCleanup({ spec }: NewStep): boolean {
+  return spec.isNonCancellable === true && isAction(spec)
+}
